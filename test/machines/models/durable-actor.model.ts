@@ -98,6 +98,7 @@ export const durableActorTests = chartTests<Machine>({
   reference,
   equivalent: {
     '(root) replace: leads to absent': 'only the state absent uses this handler, and it has no entry actions',
-    'stepping step.taken #3: leads to unchanged': 'the step has ended, so unchanged goes on to active at once',
+    'stepping step.taken #3: leads to unchanged':
+      'the step has ended, so unchanged goes on to active at once',
   },
 });
