@@ -5,6 +5,7 @@ import { partOfPackage } from '../host/package.ts';
 import type { NodeOptions } from '../replica/replica.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
+import type { DiskUse } from '../storage/files/disk-space.ts';
 import { openDirectory } from '../storage/files/durable-directory.ts';
 import { CheckedRecords } from '../storage/records.ts';
 import { type Found, recover } from '../storage/recovery.ts';
@@ -17,11 +18,18 @@ import { HANDLERS } from './handlers/index.ts';
 /** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
 const SCRUB = { records: 500, pauseMs: 20 } as const;
 
+/** The space that a data directory takes on its file system. */
+export type DirectorySpace = {
+  measure(): DiskUse;
+};
+
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
 export type NodeStorage = {
   /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
   readonly identity: Superblock['identity'] | null;
   readonly open: NodeOptions['open'];
+  /** Null for storage in memory. */
+  readonly space: DirectorySpace | null;
   /** Syncs all pending writes, and closes the directory. */
   close(): Promise<void>;
 };
@@ -30,6 +38,7 @@ export type NodeStorage = {
 export function volatileStorage(): NodeStorage {
   return {
     identity: null,
+    space: null,
     open(_node, _cluster, opened) {
       const restored = { incarnation: wallMs(), raft: null, store: null };
       opened({ disk: new VolatileDisk(), restored, isDurable: false });
@@ -51,7 +60,7 @@ export async function directoryStorage(
   warn: (text: string) => void,
   accept?: (superblock: Superblock) => void,
 ): Promise<NodeStorage> {
-  const { engine, close } = await partOfPackage(() => openDirectory(path, accept));
+  const { engine, measure, close } = await partOfPackage(() => openDirectory(path, accept));
   const codec = new CheckedRecords();
   let found: Found;
   try {
@@ -74,6 +83,7 @@ export async function directoryStorage(
   }
   return {
     identity: found.superblock?.identity ?? null,
+    space: { measure },
     open(node, cluster, opened) {
       try {
         if (found.superblock !== null) checkWorkload(found.superblock, workload);

@@ -3,6 +3,8 @@ export type Notice = {
   readonly kind:
     | 'log lost'
     | 'log restored'
+    | 'catching up'
+    | 'slow follower'
     | 'impossible message'
     | 'foreign message'
     | 'unreadable message'

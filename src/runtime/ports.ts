@@ -98,6 +98,8 @@ export type Disk = {
 /** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
+  /** The number of items. */
+  readonly count: number;
   /** The value of one item; undefined if it does not exist. @throws StorageError when its record is damaged */
   get(key: string): Json | undefined;
   /**

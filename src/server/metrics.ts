@@ -130,12 +130,45 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
     "How far the leader's clock is ahead of this node's",
     () => node.clockSkewMs / 1000,
   );
+  addHealthMetrics(registry, node);
   latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
   addPeerMetrics(
     registry,
     () => node.peers(),
     (peer) => status().match[peer.id] ?? 0,
   );
+}
+
+/** Registers what `GET /status` shows about this node. */
+function addHealthMetrics(registry: Registry, node: ServedNode): void {
+  const { gauge } = createMetricHelpers(registry);
+  const own = () => node.health().members.find(({ id }) => id === node.id);
+  const catchUp = () => own()?.catchUp;
+  gauge('raft_lag_entries', 'Committed entries that this node lacks', () => own()?.lagEntries ?? 0);
+  gauge('raft_catching_up', '1 if this node is more than a second behind', () => (catchUp() ? 1 : 0));
+  gauge('raft_too_slow', '1 if this node receives less than the cluster writes', () =>
+    catchUp()?.isTooSlow ? 1 : 0,
+  );
+  gauge('raft_catch_up_log_bytes', 'Log that this node must still receive', () => catchUp()?.logBytes ?? 0);
+  gauge(
+    'raft_snapshot_received_ratio',
+    'The received share of the items of a snapshot; 0 without one',
+    () => {
+      const snapshot = catchUp()?.snapshot;
+      return snapshot ? snapshot.items / Math.max(1, snapshot.totalItems) : 0;
+    },
+  );
+  const disk = () => own()?.disk;
+  gauge('disk_total_bytes', 'The size of the file system', () => disk()?.totalBytes ?? 0);
+  gauge('disk_free_bytes', 'Space that this node can still take', () => disk()?.freeBytes ?? 0);
+  gauge('disk_file_bytes', 'The size of the database and the journals', () => disk()?.fileBytes ?? 0);
+  gauge('disk_reusable_bytes', 'Unused space in the database', () => disk()?.reusableBytes ?? 0);
+  gauge(
+    'disk_room_bytes',
+    'How much the data can grow before writes are refused',
+    () => disk()?.roomBytes ?? 0,
+  );
+  gauge('disk_full', '1 if the cluster refuses writes because of this disk', () => (disk()?.isFull ? 1 : 0));
 }
 
 /**

@@ -5,12 +5,12 @@ import { malformed, operationFailed, unavailable } from '../actors/errors.ts';
 import { pause } from '../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../protocol/messages.ts';
 import { isFields } from '../protocol/values.ts';
+import { checkReadiness } from '../stores/raft/readiness.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { parseJsonBody } from './headers.ts';
-import { latestIndex } from './key-routes.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** The Raft store's admin and health routes: `/health`, `/ready`, `/members`, `/peers` and `/leader`. */
+/** The Raft store's admin and health routes: `/health`, `/ready`, `/status`, `/members`, `/peers` and `/leader`. */
 
 const REQUEST_BYTES = 1024;
 const READY_MS = 1000;
@@ -35,15 +35,17 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
         if (status.leader === null) throw unavailable('this node knows no leader');
-        // A successful linearizable read proves that the leader has a quorum. Use a short timeout, because load
-        // balancers do not wait long for a readiness probe.
-        const index = await Promise.race([latestIndex(node), pause(READY_MS)]);
-        if (index === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
-        return { ...status, index };
+        // Load balancers do not wait long for a readiness probe.
+        const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);
+        if (readiness === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
+        if ('obstacle' in readiness) throw unavailable(readiness.obstacle);
+        return { ...status, ...readiness };
       },
     },
     everybody,
   );
+
+  addResource(routes, '/status', { GET: () => node.health() });
 
   addResource(
     routes,

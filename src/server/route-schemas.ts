@@ -302,6 +302,9 @@ export const OPERATIONS: Operations = {
   ],
   'GET /health': [{ id: 'getHealth', summary: 'Whether the node works', answer: OBJECT }],
   'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
+  'GET /status': [
+    { id: 'getStatus', summary: 'The health of all members, and what needs attention', answer: OBJECT },
+  ],
   'GET /metrics': [{ id: 'getMetrics', summary: 'Metrics for Prometheus', media: 'text/plain' }],
   'GET /openapi.json': [{ id: 'getOpenApi', summary: 'This document', answer: OBJECT }],
   'GET /members': [

@@ -40,8 +40,11 @@ export function openInterface(options: ServeOptions, backend: OpenBackend, log: 
   });
 }
 
+/** The kinds of notices that are no warnings. */
+const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set(['log restored', 'actor log', 'catching up']);
+
 export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
   const [type, id] = actor === undefined ? [] : splitName(actor);
   const fields = type === undefined ? {} : { type, id: id as string };
-  (kind === 'log restored' || kind === 'actor log' ? log.info : log.warn)(text, fields);
+  (INFORMATIVE.has(kind) ? log.info : log.warn)(text, fields);
 }

@@ -90,6 +90,7 @@ export async function serve(
     voters,
     joins: voters.length === 0,
     storage: disk,
+    space: storage.space,
     transport,
     clusterName,
     types,

@@ -133,7 +133,7 @@ export function openState<V>(
     yield* sorted();
   }
 
-  return { checkpoint, get, scan, read, close };
+  return { checkpoint, count: state.count, get, scan, read, close };
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */

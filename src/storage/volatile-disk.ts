@@ -52,6 +52,7 @@ export class VolatileDisk implements Disk {
     const state = this.#state.clone();
     return {
       checkpoint,
+      count: state.size,
       get: (key) => state.get(key),
       *scan(prefix, from) {
         for (const item of state.entries(from)) {

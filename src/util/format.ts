@@ -27,6 +27,17 @@ export function formatMs(ms: number): string {
   return ms < 1000 ? `${formatNumber(ms)} ms` : formatSeconds(ms);
 }
 
+/** A size in decimal units, such as `512 B`, `8.4 MB` or `240 MB`. */
+export function formatBytes(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+  let amount = bytes;
+  while (amount >= 1000 && units.length > 1) {
+    amount /= 1000;
+    units.shift();
+  }
+  return `${amount < 10 ? Number(amount.toFixed(1)) : Math.round(amount)} ${units[0]}`;
+}
+
 /** A share from 0 to 1 in percent: `98.2 %`. Only 1 becomes `100 %`. */
 export function formatShare(share: number): string {
   return share === 1 ? '100 %' : `${Math.min(99.9, share * 100).toFixed(1)} %`;

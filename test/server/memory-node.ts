@@ -40,6 +40,7 @@ export class MemoryNode implements ServedNode {
     return () => {};
   };
   readonly invitation = () => ({ cluster: 'test', addresses: { n1: '127.0.0.1:7071' } });
+  readonly health = () => ({ node: 'n1', leader: 'n1', term: 3, members: [], warnings: [] });
   index = 0;
   /** The answers to the next requests, instead of their outcomes. */
   failures: { code: number; text: string }[] = [];
@@ -93,6 +94,7 @@ export class MemoryNode implements ServedNode {
       revision: this.index,
       restoredAt: 0,
       isRestoring: false,
+      isRecovering: false,
       match: { n1: this.index },
       failure: null,
       ...this.state,

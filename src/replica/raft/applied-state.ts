@@ -21,6 +21,9 @@ type AppliedStateHost = {
   onFailure(failure: DiskFailure): void;
 };
 
+/** How much of a snapshot a leader has sent to one follower. */
+export type SentSnapshot = { readonly items: number; readonly totalItems: number; readonly bytes: number };
+
 type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
 /** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
@@ -46,11 +49,11 @@ export class AppliedState {
   readonly #readers = new Map<string, SnapshotReader>();
   /**
    * Maps each follower to the position of the last new chunk sent to it, and to the number of empty chunks sent since
-   * that chunk was last transmitted.
+   * that chunk was last transmitted. `progress` includes that chunk.
    */
   readonly #sent = new Map<
     string,
-    { readonly index: number; readonly after: string | null; empty: number }
+    { readonly index: number; readonly after: string | null; readonly progress: SentSnapshot; empty: number }
   >();
   /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
@@ -130,8 +133,15 @@ export class AppliedState {
       // If a transfer of this checkpoint is already under way, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
-        this.#sent.set(to, { index: checkpoint.index, after, empty: 0 });
-        return { after, ...reader.read(after, maxBytes) };
+        const { items, next } = reader.read(after, maxBytes);
+        const before = sent?.index === checkpoint.index ? sent.progress : { items: 0, bytes: 0 };
+        const progress = {
+          items: Math.min(reader.count, before.items + items.length),
+          totalItems: reader.count,
+          bytes: before.bytes + lengthOf(items),
+        };
+        this.#sent.set(to, { index: checkpoint.index, after, progress, empty: 0 });
+        return { after, items, next };
       }
       const copy = reader.read(after, Math.min(maxBytes, REPEATED_BYTES));
       const heartbeats = Math.floor(lengthOf(copy.items[0]?.[1] ?? null) / REPEATED_BYTES);
@@ -139,6 +149,11 @@ export class AppliedState {
       sent.empty = isDue ? 0 : sent.empty + 1;
       return isDue ? { after, ...copy } : EMPTY_CHUNK;
     });
+  }
+
+  /** How much of its latest snapshot a follower has been sent; null if it has been sent none. */
+  sentTo(follower: string): SentSnapshot | null {
+    return this.#sent.get(follower)?.progress ?? null;
   }
 
   #openReader(to: string, checkpoint: Checkpoint): SnapshotReader | null {

@@ -22,7 +22,7 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
-import { AppliedState } from './applied-state.ts';
+import { AppliedState, type SentSnapshot } from './applied-state.ts';
 import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
@@ -145,6 +145,11 @@ export class RaftReplica {
     if (this.#stopped) return false;
     const { peers, membership } = this.raft.snapshot.context;
     return peers.length === 0 && membership.voters.length > 0;
+  }
+
+  /** @see AppliedState.sentTo */
+  sentTo(follower: string): SentSnapshot | null {
+    return this.#state.sentTo(follower);
   }
 
   start(): void {

@@ -3,12 +3,14 @@ import type { Engine } from '../engine.ts';
 import { CheckedRecords } from '../records.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
 import { holdDirectory, keepPrivate } from './data-directory.ts';
+import { DiskSpace, type DiskUse } from './disk-space.ts';
 import { openJournal, syncDirectory, viewJournal } from './journal-file.ts';
 import { LmdbEngine } from './lmdb-engine.ts';
 
 /** The storage engine of a node's directory, which this process has locked. */
 export type DurableDirectory = {
   readonly engine: Engine<Uint8Array>;
+  measure(): DiskUse;
   /** Waits for running commits, and releases the directory. */
   close(): Promise<void>;
 };
@@ -23,6 +25,7 @@ export async function openDirectory(
   directory: string,
   accept?: (superblock: Superblock) => void,
 ): Promise<DurableDirectory> {
+  const space = new DiskSpace(directory);
   const giveBack = holdDirectory(directory);
   let database: LmdbEngine | undefined;
   try {
@@ -37,8 +40,10 @@ export async function openDirectory(
     keepPrivate(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));
+    const opened = database;
     return {
       engine,
+      measure: () => space.measure(opened.usedBytes),
       async close() {
         await engine.close();
         giveBack();

@@ -220,6 +220,12 @@ export class LmdbEngine implements Engine<Bytes> {
     }
   }
 
+  /** The size of the pages that hold records. The rest of the file is reused before the file grows. */
+  get usedBytes(): number {
+    const { pageSize, treeBranchPageCount, treeLeafPageCount, overflowPages } = this.#db.getStats() as Stats;
+    return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
+  }
+
   get(key: Key): Bytes | null {
     return this.#db.get(bytesOf(key)) ?? null;
   }
@@ -273,6 +279,7 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 }
 
+type Stats = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 

@@ -10,14 +10,17 @@ import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../ho
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
+import type { DirectorySpace } from '../../maelstrom/open-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
-import { listen } from '../../runtime/chart-actor.ts';
+import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS } from '../../runtime/ports.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { PeerWire } from '../peer-wire.ts';
+import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { CLIENT, ClusterNode } from './node.ts';
+import { checkReadiness } from './readiness.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
 
 export type NetworkNodeOptions = {
@@ -27,6 +30,8 @@ export type NetworkNodeOptions = {
   /** If true, the node starts outside any cluster and waits for a leader to add it. */
   readonly joins: boolean;
   readonly storage: OpenedDisk;
+  /** Null or left out for storage in memory. */
+  readonly space?: DirectorySpace | null;
   readonly transport: PeerTransport;
   readonly clusterName: string;
   readonly types: ActorTypes;
@@ -39,6 +44,7 @@ export type NetworkNodeOptions = {
  * The request timeout. It is longer than an election takes, so a leader change does not normally fail client requests.
  */
 const REQUEST_MS = 5000;
+const POLL_MS = 50;
 /**
  * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while a large message is
  * in transit. After that, the timer fires anyway.
@@ -55,6 +61,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #streams: Streams;
   readonly #wire: PeerWire;
   readonly #timers: NamedTimers;
+  readonly #health: HealthMonitor;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
@@ -102,12 +109,33 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.syncs = syncs.asObservable();
     this.measurements = monitor.measurements.asObservable();
     this.applied = streams.applied.asObservable();
-    listen(streams.applied, () => {
+    this.#health = new HealthMonitor({
+      id,
+      replica: this.replica,
+      transport,
+      measureDisk: () => options.space?.measure() ?? null,
+      notify: (notice) => emit(streams.notices, notice),
+    });
+    listen(streams.applied, ({ entries }) => {
+      this.#health.countApplied(entries.reduce((sum, { bytes }) => sum + bytes, 0));
       const index = this.replica.state.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
     this.start();
+    this.#watchHealth();
+  }
+
+  #watchHealth(): void {
+    this.#timers.set('health', REPORT_MS, () => {
+      if (this.failure !== null) return;
+      this.#watchHealth();
+      this.#health.tick();
+    });
+  }
+
+  health(): ClusterHealth {
+    return this.#health.describe();
   }
 
   request(op: ClientOperation, bytes: number): Promise<Answer> {
@@ -122,7 +150,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
-    this.deliver(this.#wire.decode(lines, from));
+    this.deliver(this.#wire.decode(this.#health.takeReports(lines, from), from));
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
@@ -162,13 +190,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     };
   }
 
-  /** Resolves once a test read through the leader succeeds, or once this node has failed. */
+  /** Resolves once this node serves requests and has caught up, or once it has failed. */
   async ready(): Promise<void> {
-    while (
-      (await this.request({ type: 'read', key: null }, 0)).outcome.type === 'error' &&
-      this.failure === null
-    )
-      await pause(100);
+    while (this.failure === null && 'obstacle' in (await checkReadiness(this))) await pause(POLL_MS);
   }
 
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */

@@ -4,6 +4,7 @@ import { type ClientOperation, ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { matchOf } from '../../../machines/raft/members-reply.ts';
 import { isVoter } from '../../../machines/raft/membership.ts';
+import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { unavailable } from '../../actors/errors.ts';
@@ -258,6 +259,7 @@ export class ClusterNode implements NodeCore {
       revision: state.revision,
       restoredAt: state.restoreStatus.floor,
       isRestoring: state.isRestoring,
+      isRecovering: isRecovering(context),
       failure: this.failure,
     };
   }

@@ -9,6 +9,7 @@ import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
 import type { Change } from './change-history.ts';
+import type { ClusterHealth } from './health.ts';
 import type { NodeActors } from './node-actors.ts';
 
 /**
@@ -43,6 +44,8 @@ export type NodeStatus = {
   readonly restoredAt: number;
   /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
+  /** True while the node does not vote, because it may have lost log entries (decision 0029). */
+  readonly isRecovering: boolean;
   /**
    * Raft's `matchIndex`: the highest log index known to be replicated on each other member. Empty except on the leader.
    */
@@ -81,6 +84,7 @@ export type ServedNode = {
   readonly clockSkewMs: number;
   readonly notices: Observable<Notice>;
   status(): NodeStatus;
+  health(): ClusterHealth;
   /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;

@@ -50,6 +50,7 @@ class CheckpointDisk implements Disk {
     const all = [...state].sort(([a], [b]) => (a < b ? -1 : 1));
     return {
       checkpoint,
+      count: all.length,
       get: (key) => state.get(key),
       scan: (prefix, from) => all.filter(([key]) => key >= from && key.startsWith(prefix)),
       read: (after, maxBytes) => {

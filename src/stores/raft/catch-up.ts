@@ -1,0 +1,130 @@
+import type { Progress, RaftContext } from '../../../machines/raft/context.ts';
+import { bytesOf } from '../../../machines/raft/log.ts';
+import type { SentSnapshot } from '../../replica/raft/applied-state.ts';
+import { counted, formatBytes, formatNumber } from '../../util/format.ts';
+
+/** The progress of a follower that is more than a second behind its leader. */
+export type CatchUp = {
+  /** The size of the log entries that the follower lacks, besides the snapshot. */
+  readonly logBytes: number;
+  /** How much of a snapshot the leader has sent; null while the follower receives log entries. */
+  readonly snapshot: SentSnapshot | null;
+  /** Both rates cover the last few seconds. */
+  readonly receivedBytesPerSecond: number;
+  readonly writtenBytesPerSecond: number;
+  /** The follower receives less than the cluster writes, so it falls further behind. */
+  readonly isTooSlow: boolean;
+};
+
+/** What a leader knows about one follower. */
+export type FollowerLag = {
+  readonly id: string;
+  /** The number of committed entries that the follower lacks. */
+  readonly lagEntries: number;
+  readonly catchUp: CatchUp | null;
+};
+
+type Sample = {
+  readonly atMs: number;
+  /** The follower continues with the log after this index: its match index, or the index of its snapshot. */
+  readonly position: number;
+  readonly isSnapshot: boolean;
+  readonly writtenBytes: number;
+  readonly logBytes: number;
+  readonly snapshotBytes: number;
+};
+
+/** The rates are averages over this many samples. A follower counts as too slow only after all of them. */
+const SAMPLES = 6;
+
+/** Measures on the leader how far each follower is behind, and whether it gains on the log. */
+export class LagMeter {
+  /** The size of all entries that this node has applied. */
+  #writtenBytes = 0;
+  #commitIndex = 0;
+  #samples = new Map<string, readonly Sample[]>();
+
+  countWritten(bytes: number): void {
+    this.#writtenBytes += bytes;
+  }
+
+  /**
+   * Takes a sample. Call it about once a second.
+   * @param reachable the followers that answer. Only they can be catching up
+   * @returns nothing on a node that does not lead
+   */
+  measure(
+    context: RaftContext,
+    reachable: readonly string[],
+    sentTo: (follower: string) => SentSnapshot | null,
+    nowMs: number,
+  ): FollowerLag[] {
+    const { log, commitIndex } = context;
+    const earlier = this.#samples;
+    const lags: FollowerLag[] = [];
+    this.#samples = new Map();
+    for (const [follower, progress] of Object.entries(context.progress)) {
+      const lagEntries = Math.max(0, commitIndex - progress.match);
+      if (progress.match >= this.#commitIndex || !reachable.includes(follower)) {
+        lags.push({ id: follower, lagEntries, catchUp: null });
+        continue;
+      }
+      const snapshot = progress.snapshot === null ? null : sentTo(follower);
+      const position = positionOf(progress);
+      const sample: Sample = {
+        atMs: nowMs,
+        position,
+        isSnapshot: progress.snapshot !== null,
+        writtenBytes: this.#writtenBytes,
+        logBytes: bytesOf(log, Math.max(position, log.base.index) + 1, commitIndex),
+        snapshotBytes: snapshot?.bytes ?? 0,
+      };
+      const comparable = (earlier.get(follower) ?? []).filter((one) => isSameTransfer(one, sample));
+      const samples = [...comparable, sample].slice(-SAMPLES);
+      this.#samples.set(follower, samples);
+      const catchUp = { logBytes: sample.logBytes, snapshot, ...ratesOf(samples) };
+      lags.push({ id: follower, lagEntries, catchUp });
+    }
+    this.#commitIndex = commitIndex;
+    return lags;
+  }
+}
+
+function positionOf({ snapshot, match }: Progress): number {
+  return snapshot === null ? match : snapshot.checkpoint.index;
+}
+
+function isSameTransfer(one: Sample, other: Sample): boolean {
+  if (one.isSnapshot !== other.isSnapshot) return false;
+  return !one.isSnapshot || one.position === other.position;
+}
+
+function ratesOf(samples: readonly Sample[]) {
+  const [first, last] = [samples[0], samples.at(-1)] as [Sample, Sample];
+  const seconds = Math.max(1, last.atMs - first.atMs) / 1000;
+  const written = last.writtenBytes - first.writtenBytes;
+  const received = last.isSnapshot
+    ? last.snapshotBytes - first.snapshotBytes
+    : written - (last.logBytes - first.logBytes);
+  return {
+    receivedBytesPerSecond: Math.round(Math.max(0, received) / seconds),
+    writtenBytesPerSecond: Math.round(written / seconds),
+    isTooSlow: samples.length === SAMPLES && received < written,
+  };
+}
+
+/** One line for the log and the console. */
+export function describeCatchUp(node: string, lagEntries: number, catchUp: CatchUp): string {
+  const { snapshot, logBytes, isTooSlow } = catchUp;
+  const received = `${formatBytes(catchUp.receivedBytesPerSecond)}/s`;
+  const state =
+    snapshot === null
+      ? `it lacks ${counted(lagEntries, 'entry', 'entries')} (${formatBytes(logBytes)})`
+      : `it has ${formatNumber(snapshot.items)} of ${counted(snapshot.totalItems, 'item')} of a snapshot ` +
+        `(${formatBytes(snapshot.bytes)}), and ${formatBytes(logBytes)} of log follow`;
+  if (!isTooSlow) return `${node} is catching up: ${state}`;
+  return (
+    `${node} cannot catch up: it receives ${received}, and the cluster writes ` +
+    `${formatBytes(catchUp.writtenBytesPerSecond)}/s; ${state}. Give it a faster link or disk, or reduce the writes`
+  );
+}
