@@ -97,4 +97,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} events wait for a deploy, or for actors that are suspended, paused or not created."
+          summary: "{{ $value }} events wait for actors that are slow, suspended, paused or not created."
+      - alert: ActorumUndeliveredEvents
+        expr: sum by (job) (actorum_undelivered_events) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} events are kept, because the code of their receivers does not know them."

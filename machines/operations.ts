@@ -75,7 +75,7 @@ export type ActorOperation = Change &
   } & (
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' }
     /** `timer` is the key of a timer; without it, the next one fires. */
     | { readonly type: 'fire'; readonly timer?: string }
     /** `state` is `{ value, context }`; one of them may be left out. */
@@ -213,6 +213,7 @@ const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
   'resume',
   'replace',
   'fire',
+  'discard',
   'remove',
 ]);
 
@@ -301,6 +302,8 @@ export type Outcome =
       readonly takes: readonly string[];
       /** JSON fields that explain the state: since when it lasts, timers, invocations and the error. */
       readonly details?: string;
+      /** JSON fields that list its dead letters; left out without any. An actor that does not exist can have some. */
+      readonly undelivered?: string;
       /** The index of its latest event; left out for an actor that does not exist. */
       readonly written?: number;
     }

@@ -45,7 +45,36 @@ export type OutboxMessage = {
   readonly event: string;
   /** The span of the step that has sent it, as in W3C Trace Context. */
   readonly traceparent?: string;
+  /** It is a dead letter: the receiver's code did not know the event. Later messages pass it. */
+  readonly isUndelivered?: true;
 };
+
+/** Numbers of messages for one receiver. */
+export type MailboxCounts = {
+  readonly to: string;
+  /** The messages that wait for the receiver, and the total length of their events. */
+  readonly waiting: number;
+  readonly characters: number;
+  /** The dead letters. */
+  readonly undelivered: number;
+};
+
+/** Selects the oldest waiting messages of a receiver, or its oldest dead letters. */
+export type MessageQuery = {
+  readonly to: string;
+  readonly isUndelivered: boolean;
+  /** The id of a stored message. Only later ones are selected. */
+  readonly after: string | null;
+  readonly limit: number;
+  /** The selection ends with the message that brings the total length of the events to this. */
+  readonly characters: number;
+};
+
+/** The counts of one new message. */
+export function countMessage({ to, event, isUndelivered }: OutboxMessage): MailboxCounts {
+  if (isUndelivered) return { to, waiting: 0, characters: 0, undelivered: 1 };
+  return { to, waiting: 1, characters: event.length, undelivered: 0 };
+}
 
 /** The result of one step. A store commits all of it, or nothing. A change without content only proves ownership. */
 export type ActorChange = {
@@ -63,6 +92,10 @@ export type ActorChange = {
   readonly sent?: readonly OutboxMessage[];
   /** The ids of messages to remove from the outbox. */
   readonly taken?: readonly string[];
+  /** The ids of messages that become dead letters. */
+  readonly kept?: readonly string[];
+  /** Removes this actor's dead letters from the outbox, or all messages for it. */
+  readonly discarded?: 'undelivered' | 'all';
   /** The idempotency record. Without an `outcome`, the answer consists of `row` and `emitted`. */
   readonly request?: {
     readonly idempotencyKey: IdempotencyKey;

@@ -16,6 +16,7 @@ export type CauseType =
   | 'resume'
   | 'replace'
   | 'fire'
+  | 'discard'
   | 'remove'
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
@@ -44,16 +45,20 @@ export type DurableActorEvent =
   | { readonly type: 'replace' }
   /** An operator fires a timer before it is due. */
   | { readonly type: 'fire' }
+  /** An operator discards the dead letters. */
+  | { readonly type: 'discard' }
   | { readonly type: 'remove' }
   | { readonly type: 'message' }
   | { readonly type: 'timer' }
   | { readonly type: 'invocation' }
   /** `isOutdated`: the actor was stored by an earlier version of its machine. */
   | { readonly type: 'recover'; readonly isOutdated: boolean }
-  /** The machine has taken the event, and its new state can be stored. */
+  /** The machine has taken the event, or has ignored a message that it knows. Its new state can be stored. */
   | { readonly type: 'step.taken'; readonly isFinal: boolean }
   /** The machine has no enabled transition for the event. */
   | { readonly type: 'step.ignored' }
+  /** No state of the machine has a transition for the message, or the code cannot decode it. */
+  | { readonly type: 'step.unknown' }
   /** The machine has thrown, has passed its deadline, or has a value that cannot be stored. */
   | { readonly type: 'step.failed' }
   /** The code cannot read the stored actor: a later version, a missing migration, or an unknown state. */
@@ -73,7 +78,11 @@ export type DurableActorEffect =
   /** Answer the client with an error. The actor stays as it is. */
   | { readonly type: 'refuse' }
   /** Leave the message in the outbox, and all later ones for this actor. */
-  | { readonly type: 'hold' };
+  | { readonly type: 'hold' }
+  /** Keep the message as a dead letter, until code that knows it runs. Later messages pass it. */
+  | { readonly type: 'keep' }
+  /** Commit the deletion of the dead letters. */
+  | { readonly type: 'discard' };
 
 const { update, effects, guard } = chartActions<DurableActorContext, DurableActorEvent, DurableActorEffect>();
 
@@ -94,7 +103,7 @@ export const durableActorMachine = setup({
     beginStep: begin('active'),
     beginRetry: begin('suspended'),
     beginPausedStep: begin('paused'),
-    beginRevival: begin('done'),
+    beginDoneStep: begin('done'),
     endStep: update(() => ({ step: null })),
     run: effects(() => [{ type: 'run' }]),
     write: effects(() => [{ type: 'write' }]),
@@ -103,6 +112,8 @@ export const durableActorMachine = setup({
     erase: effects(() => [{ type: 'erase' }]),
     refuse: effects(() => [{ type: 'refuse' }]),
     hold: effects(() => [{ type: 'hold' }]),
+    keep: effects(() => [{ type: 'keep' }]),
+    discard: effects(() => [{ type: 'discard' }]),
     refuseRequest: effects(({ step }) => (REQUESTS.includes(step?.cause) ? [{ type: 'refuse' }] : [])),
     holdMessage: effects(({ step }) => (step?.cause === 'message' ? [{ type: 'hold' }] : [])),
   },
@@ -131,6 +142,7 @@ export const durableActorMachine = setup({
     resume: { actions: 'refuse' },
     replace: { actions: 'refuse' },
     fire: { actions: 'refuse' },
+    discard: { actions: 'discard' },
     remove: { target: '.absent', actions: 'erase' },
   },
   states: {
@@ -178,6 +190,7 @@ export const durableActorMachine = setup({
           { target: 'active', actions: ['write', 'endStep'] },
         ],
         'step.ignored': { target: 'unchanged', actions: 'refuseRequest' },
+        'step.unknown': { target: 'unchanged', actions: 'keep' },
         'step.failed': [
           {
             guard: 'hasNoClient',
@@ -218,7 +231,10 @@ export const durableActorMachine = setup({
     done: {
       description:
         'The machine has reached its final state. As in XState, it ignores events of other actors.',
-      on: { replace: { target: 'stepping', actions: 'beginRevival' } },
+      on: {
+        replace: { target: 'stepping', actions: 'beginDoneStep' },
+        message: { target: 'stepping', actions: 'beginDoneStep' },
+      },
     },
   },
 });

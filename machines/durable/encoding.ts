@@ -51,13 +51,15 @@ export function decodeStep([cause, view, emitted]: EncodedStep): StoredStep {
 }
 
 export function encodeChange(change: ActorChange): CommitOperation {
-  const { name, timeMs, row, emitted, step, sent, taken, request, cause } = change;
+  const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = change;
   const op: Mutable<CommitOperation> = { type: 'commit', name, timeMs };
   if (row !== undefined) op.row = row && encodeRow(row);
   if (emitted !== undefined) op.emitted = emitted;
   if (step !== undefined) op.step = [step.cause, step.limit];
   if (sent !== undefined) op.sent = sent;
   if (taken !== undefined) op.taken = taken;
+  if (kept !== undefined) op.kept = kept;
+  if (discarded !== undefined) op.discarded = discarded;
   if (request !== undefined) {
     const { hash, outcome } = request;
     const once = encodeIdempotencyKey(request.idempotencyKey);
@@ -68,13 +70,15 @@ export function encodeChange(change: ActorChange): CommitOperation {
 }
 
 export function decodeChange(op: CommitOperation): ActorChange {
-  const { name, timeMs, row, emitted, step, sent, taken, request, cause } = op;
+  const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = op;
   const change: Mutable<ActorChange> = { name, timeMs };
   if (row !== undefined) change.row = row && decodeRow(row);
   if (emitted !== undefined) change.emitted = emitted;
   if (step !== undefined) change.step = { cause: step[0], limit: step[1] };
   if (sent !== undefined) change.sent = sent;
   if (taken !== undefined) change.taken = taken;
+  if (kept !== undefined) change.kept = kept;
+  if (discarded !== undefined) change.discarded = discarded;
   if (request !== undefined) {
     const { hash, outcome } = request;
     const idempotencyKey = decodeIdempotencyKey(request.once);

@@ -4,7 +4,6 @@ import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/op
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
 import type { ActorTypes } from './actor-types.ts';
 import { isActiveIn } from './migration.ts';
-import type { Deploy } from './ports.ts';
 
 /**
  * The actor API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it.
@@ -17,8 +16,8 @@ export type ActorService = {
   readonly types: ActorTypes;
   /** Reports whether an actor type that this node does not know is available on another node. */
   hasElsewhere?(type: string): Promise<boolean>;
-  /** Information about rolling deploys. See `OwnerHost.deploy`. */
-  readonly deploy?: Deploy;
+  /** @see OwnerHost.hasOtherCode */
+  hasOtherCode?(type: string): boolean;
   /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
   /** Reads an actor. The outcome is `look_ok` or an error. The returned index can be passed to `watch`. */

@@ -310,6 +310,18 @@ export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] 
   return [...family];
 }
 
+/**
+ * Reports whether any state of a machine has a transition for this event type. Wildcards and forbidden transitions
+ * count. The machines that it invokes or spawns do not.
+ */
+export function knowsEvent(machine: AnyStateMachine, type: string): boolean {
+  const descriptors = listStates(machine.root).flatMap(({ transitions }) => [...transitions.keys()]);
+  // As in XState, `a.*` matches `a` and `a.b`.
+  return descriptors.some(
+    (one) => one === type || one === '*' || (one.endsWith('.*') && `${type}.`.startsWith(one.slice(0, -1))),
+  );
+}
+
 /** Returns the event types that a machine has transitions for in the given state. Guards are not evaluated. */
 export function listEventTypes(machine: AnyStateMachine, value: Json): readonly string[] {
   const types = (resolveNodes(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);

@@ -27,13 +27,14 @@ export function buildHistoryStep(
   name: string,
   cause: Cause | Edit,
   before: ActorRow | null,
-  { row, event, emitted = '' }: StepResult,
+  { row, event, emitted = '', isIgnored }: StepResult,
   timeMs: number,
 ): NonNullable<ActorChange['step']> {
   const limit = types.get(splitName(name)[0])?.historySteps ?? null;
   if (limit === 0) return { cause: '', limit };
   const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
-  const text = `"time":${timeMs},"cause":"${cause.type}"${from},"event":${formatEvent(types, cause, before, event)}`;
+  const ignored = isIgnored ? ',"ignored":true' : '';
+  const text = `"time":${timeMs},"cause":"${cause.type}"${from}${ignored},"event":${formatEvent(types, cause, before, event)}`;
   const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.view.length ?? 0) + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
 }

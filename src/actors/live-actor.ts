@@ -85,8 +85,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
   #remote: Map<string, object> | null = null;
-  /** Whether the root actor took a transition for the event being delivered. */
-  #hasMoved = false;
+  /** The actors that took a transition for the event being delivered. */
+  #moved: Actor[] = [];
   #microsteps = 0;
   #keys = 0;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
@@ -116,10 +116,20 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * @returns false if the event was for the root actor and triggered no transition
    */
   deliver(to: Address, event: AnyEventObject): boolean {
-    this.#hasMoved = false;
+    this.#moved = [];
     this.#route(to, event);
     this.#check();
-    return this.#hasMoved || to[0] !== this.name || to[1] !== undefined;
+    return this.#moved.includes(this.root) || to[0] !== this.name || to[1] !== undefined;
+  }
+
+  /**
+   * Delivers an event to the root or a child. Rethrows any error from the machine.
+   * @returns false if the receiver has ended, or is a machine that took no transition
+   */
+  offer(receiver: Actor, event: AnyEventObject): boolean {
+    if (!xstate.isRunning(receiver)) return false;
+    this.deliver(this.#addressOfKey(this.keyOf(receiver)), event);
+    return this.#moved.includes(receiver) || xstate.machineOf(receiver.logic) === null;
   }
 
   /** Removes a timer and delivers its event. Rethrows any error from the machine. */
@@ -177,7 +187,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   onMicrostep(actor: Actor, isTaken: boolean): void {
-    this.#hasMoved ||= isTaken && actor === this.root;
+    if (isTaken && this.#moved.at(-1) !== actor) this.#moved.push(actor);
     this.#microsteps += 1;
     if (this.#microsteps <= MAX_MICROSTEPS) return;
     this.#fault ??= new Error(

@@ -1,10 +1,4 @@
-import {
-  type ActorChange,
-  type ActorRow,
-  bytesOf,
-  type OutboxMessage,
-  outcomeOf,
-} from '../../machines/durable/changes.ts';
+import { type ActorChange, type ActorRow, bytesOf, outcomeOf } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
 import type { Notice } from '../protocol/notice.ts';
@@ -19,7 +13,7 @@ import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
-import { buildDeployError, buildUnknownEventError } from './reads.ts';
+import { refuseDuringDeploy } from './reads.ts';
 import { parseDetails, parseView, splitName } from './record.ts';
 import { applyEdit, type Cause, type Edit, formatName, type StepResult, step } from './step.ts';
 import { encodeCause } from './step-log.ts';
@@ -95,10 +89,11 @@ export class Owner {
     });
     this.#timers = new TimerPoller(store, host, queue);
     this.#expiry = new ExpirySweeper(store, host, queue);
-    this.#outbox = new Outbox(
-      (message) => queue.submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
-      (name) => store.share?.isFull(name) === true,
-    );
+    this.#outbox = new Outbox(store, {
+      deliver: (message) =>
+        queue.submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
+      notify: this.#notifyLater,
+    });
     this.#invocations = new Invocations({
       ...host,
       epochOf: (name) => store.epochOf(name),
@@ -106,9 +101,9 @@ export class Owner {
       submit: (name, cause) => queue.submit(name, cause),
       context: (name) => this.#createContext(name),
     });
-    store.scan((names, messages) => {
+    store.scan((names, arrivals) => {
       this.#invocations.recover(names);
-      this.#outbox.add(messages);
+      this.#outbox.add(arrivals);
     });
     this.pollTimers();
     this.#expiry.start();
@@ -130,7 +125,7 @@ export class Owner {
   }
 
   get backlog(): Backlog {
-    return { sources: this.#invocations.counts, outbox: this.#outbox.size };
+    return { sources: this.#invocations.counts, outbox: this.#outbox.counts };
   }
 
   /** Logs that this process cannot load an actor's stored state. Each actor is logged only once. */
@@ -191,11 +186,6 @@ export class Owner {
   drop(): void {
     this.#invocations.drop();
     this.#outbox.retain((name) => this.#queue.holds(name));
-  }
-
-  /** Retries every message whose delivery was deferred. Call this when other processes have deployed different code. */
-  retryMessages(): void {
-    this.#outbox.resumeAll();
   }
 
   /** Schedules an immediate poll of the store for due timers. */
@@ -340,26 +330,7 @@ export class Owner {
       return full === null ? result : step(types, name, row, given, own, full);
     };
     const result = monitor === undefined ? run() : monitor.step(name, given, run);
-    return complete(this.#deferDuringDeploy(name, given, result));
-  }
-
-  /**
-   * Avoids losing an event during a rolling deploy, when the local version of the machine ignores the event but another
-   * process's version would handle it. If an actor sent the event, it stays in the outbox. If a client sent it, the
-   * client is told to retry.
-   */
-  #deferDuringDeploy(name: string, cause: Cause, result: StepResult): StepResult {
-    const { deploy } = this.#host;
-    const { event, ignoredIn: value, childStates } = result;
-    const receiver = childStates !== undefined ? { childStates } : value !== undefined && { value };
-    if (!receiver || event === undefined || deploy === undefined) return result;
-    if (cause.type === 'message') {
-      const isHeld = deploy.holdsMessage(cause.message, event.type, receiver, this.#notifyLater);
-      return isHeld ? { isHeld } : result;
-    }
-    const [type] = splitName(name);
-    const isAwaited = cause.type === 'send' && deploy.awaitsEvent(type, event.type, receiver);
-    return isAwaited ? { event, refusal: buildUnknownEventError(type, event.type) } : result;
+    return complete(refuseDuringDeploy(this.#host, name, given, result));
   }
 
   /** Applies a batch's results to the in-memory actors, and sends the resulting writes to the store. */
@@ -378,11 +349,7 @@ export class Owner {
         actor.index = result.row === null ? 0 : null;
         actor.latest = result;
       }
-      if (result.failure?.isUnreadable) {
-        this.reportUnreadable(actor.name, result.failure.text);
-        if (result.refusal !== undefined && this.#host.deploy?.awaitsCode(actor.name))
-          result.refusal = buildDeployError(result.failure.text);
-      }
+      if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
       const change = this.#buildChange(done);
       if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
       else {
@@ -416,7 +383,7 @@ export class Owner {
     history,
   }: CompletedJob): ActorChange | null {
     const { name } = actor;
-    const { row, emitted, sent = [], refusal, isHeld } = result;
+    const { row, emitted, sent = [], refusal } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
       name,
       timeMs: context.nowMs,
@@ -427,12 +394,9 @@ export class Owner {
     if (emitted !== undefined) change.emitted = emitted;
     if (history !== undefined) change.step = history;
     if (sent.length > 0) change.sent = sent;
-    let taken: readonly OutboxMessage[] = [];
-    if (cause.type === 'message') taken = this.#outbox.settle(cause.message, isHeld === true);
-    else if (cause.type === 'remove' && refusal === undefined) taken = this.#outbox.drop(name);
-    else if (emitted !== undefined) this.#outbox.resume(name);
-    if (taken.length > 0) change.taken = taken.map(({ id }) => id);
-    if (request === undefined && row === undefined && taken.length === 0) return null;
+    const settled = this.#outbox.settle(name, cause, result);
+    if (settled !== null) Object.assign(change, settled);
+    else if (request === undefined && row === undefined) return null;
     // Do not store a temporary error under the idempotency key, because a retry must execute the request again.
     if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
       const { idempotencyKey, hash } = request;
@@ -450,7 +414,7 @@ export class Owner {
   #onCommitted({ done, change, bytes }: Pending, index: number): void {
     const { job, cause, before, result } = done;
     const { actor, request } = job;
-    const { name, row, sent, emitted } = change;
+    const { name, row, emitted } = change;
     this.#pending -= 1;
     this.#pendingBytes -= bytes;
     if (row !== undefined) {
@@ -461,16 +425,15 @@ export class Owner {
       if (row !== null && emitted !== undefined)
         this.#host.observer()?.(this.#describeStep(done, row, emitted));
     }
-    if (sent !== undefined && this.#store.share === undefined) this.#outbox.add(sent);
     if (request?.storedResult === null)
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) answerRetry(request, before, index);
-    this.#finish(done);
+    this.#finish(done, change);
     if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
   }
 
   /** Marks a job as finished, and logs its error if it failed. */
-  #finish({ job, cause, result: { failure, row } }: CompletedJob): void {
+  #finish({ job, cause, result: { failure, row } }: CompletedJob, change?: ActorChange): void {
     // A `replace` request with an invalid state is an operator's mistake. The error response already tells the
     // operator, so do not log it as an actor failure.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
@@ -483,6 +446,7 @@ export class Owner {
         text: frames.length === 0 ? text : `${text}; thrown ${frames.join(' ')}`,
       });
     }
+    this.#outbox.finish(job.actor.name, cause, change);
     this.#queue.finish(job);
   }
 
@@ -503,7 +467,8 @@ export class Owner {
   }
 }
 
-/** Returns the response to a rejected request or a successful delete, and undefined for any other request. */
-function outcomeWithoutStep(cause: Cause | Edit, { refusal }: StepResult): Outcome | undefined {
-  return refusal ?? (cause.type === 'remove' ? { type: 'delete_ok' } : undefined);
+/** Returns the response to a request that leaves no snapshot to show, and undefined for any other request. */
+function outcomeWithoutStep(cause: Cause | Edit, { refusal, row }: StepResult): Outcome | undefined {
+  const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && row === undefined);
+  return refusal ?? (isDeletion ? { type: 'delete_ok' } : undefined);
 }

@@ -1,6 +1,3 @@
-import type { AnyStateNode } from 'xstate';
-import type { OutboxMessage } from '../../machines/durable/changes.ts';
-import type { Json } from '../../machines/json.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Timers } from '../runtime/ports.ts';
@@ -17,8 +14,11 @@ export type OwnerHost = {
   /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
   readonly monitor?: Monitor;
-  /** Information about rolling deploys. Omitted if only one process runs actors at a time. */
-  readonly deploy?: Deploy;
+  /**
+   * Reports whether another process has a different machine for this actor type, as during a rolling deploy. A request
+   * that this code cannot serve may then succeed later. Omitted if only one process runs actors at a time.
+   */
+  hasOtherCode?(type: string): boolean;
   /** Returns the wall-clock time in Unix milliseconds. All actor timers use this clock. */
   wallMs(): number;
   /** Schedules a call to `Owner.work`. The call must happen later, never from inside another `Owner` method. */
@@ -27,38 +27,6 @@ export type OwnerHost = {
   /** Returns the callback that reports committed steps to the live inspector, or null if no observer is attached. */
   observer(): ((step: ActorStep) => void) | null;
 };
-
-/**
- * Reports how other processes' code differs from ours during a rolling deploy. An actor may move to one of those
- * processes, so a request that this process rejects may succeed later.
- */
-export type Deploy = {
-  /** Reports whether another process runs a different version of this actor's machine, or one with different states. */
-  awaitsCode(name: string): boolean;
-  /** Reports whether another process's machine has a transition for this event that the local machine lacks. */
-  awaitsEvent(type: string, event: string, receiver: Receiver): boolean;
-  /**
-   * Like `awaitsEvent`, but for a message from another actor. Returns true if the message should stay in the outbox.
-   * @param notify called with a log entry if the message is deferred, or is dropped after a deploy
-   */
-  holdsMessage(
-    message: OutboxMessage,
-    event: string,
-    receiver: Receiver,
-    notify: OwnerHost['notify'],
-  ): boolean;
-};
-
-/**
- * Describes the recipient of an event. It is one of:
- * - `{ value }`: a top-level actor in the given state;
- * - `'machine'`: a top-level actor in any state;
- * - `{ childStates }`: a child actor with the given active states.
- */
-export type Receiver =
-  | { readonly value: Json }
-  | 'machine'
-  | { readonly childStates: readonly AnyStateNode[] };
 
 /** Hooks for collecting metrics and traces from actors. A `traceparent` identifies a span (W3C Trace Context). */
 export type Monitor = {
@@ -97,8 +65,8 @@ export type Backlog = {
    * Entries remain in the map when their counts drop to zero.
    */
   readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
-  /** The number of actor-to-actor messages that have not been processed yet. */
-  readonly outbox: number;
+  /** The numbers of actor-to-actor messages that wait for their receivers, and of dead letters. */
+  readonly outbox: { readonly waiting: number; readonly undelivered: number };
 };
 
 /**

@@ -1,12 +1,36 @@
-import type { ActorRow } from '../../machines/durable/changes.ts';
+import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { knowsEvent } from './actor-types.ts';
 import type { OwnerHost } from './ports.ts';
-import { explainActor, parseDetails } from './record.ts';
-import { formatName, type Shown, show, showAsStored, showUnreadable } from './step.ts';
+import { explainActor, explainEvent, parseDetails, splitName } from './record.ts';
+import {
+  type Cause,
+  formatName,
+  type Shown,
+  type StepResult,
+  show,
+  showAsStored,
+  showUnreadable,
+} from './step.ts';
 
 /** This file builds the responses to actor reads from committed rows. */
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
+
+/** A read lists the oldest dead letters of an actor, up to this number and about this total length. */
+export const SHOWN_UNDELIVERED = { limit: 1000, characters: 1_000_000 } as const;
+
+/**
+ * Adds an actor's dead letters to the outcome of a read.
+ * @param count the number of all its dead letters
+ */
+export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage[], count: number): Outcome {
+  if (outcome.type !== 'look_ok' || count === 0) return outcome;
+  const items = oldest.map(
+    ({ from, event }) => `{"from":${JSON.stringify(from)},"event":${explainEvent(event)}}`,
+  );
+  return { ...outcome, undelivered: `"undelivered":[${items}],"undeliveredCount":${count}` };
+}
 
 /**
  * Builds a retryable error for use during a rolling deploy, when a worker with different code may soon own the actor.
@@ -19,6 +43,23 @@ export function buildDeployError(fault: string): Extract<Outcome, { type: 'error
 /** Builds the retryable error for an event that only another process's version of the machine can handle. */
 export function buildUnknownEventError(type: string, event: string): Extract<Outcome, { type: 'error' }> {
   return buildDeployError(`this version of the machine ${type} does not take ${event}`);
+}
+
+/** Makes the refusal of a request retryable if another process has code that may serve it. */
+export function refuseDuringDeploy(
+  host: Pick<OwnerHost, 'types' | 'hasOtherCode'>,
+  name: string,
+  cause: Cause,
+  result: StepResult,
+): StepResult {
+  const { refusal, failure, event } = result;
+  if (refusal === undefined) return result;
+  const [type] = splitName(name);
+  if (!host.hasOtherCode?.(type)) return result;
+  if (failure?.isUnreadable) return { ...result, refusal: buildDeployError(failure.text) };
+  const machine = host.types.get(type)?.machine;
+  if (cause.type !== 'send' || !event || !machine || knowsEvent(machine, event.type)) return result;
+  return { ...result, refusal: buildUnknownEventError(type, event.type) };
 }
 
 /**

@@ -231,19 +231,37 @@ function decodeChildContexts(data: string): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
   for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
-    // Measure the context before converting it. JSON duplicates shared objects, so the result can be far larger than
-    // the stored text.
-    const values: unknown[] = [context];
-    for (const value of values) {
-      const isList = value instanceof Map || value instanceof Set;
-      const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
-      size += typeof value === 'string' ? value.length : inner.length;
-      if (size > MAX_SHOWN) return contexts;
-      for (const one of inner) values.push(one);
-    }
+    size += measure(context, MAX_SHOWN - size);
+    if (size > MAX_SHOWN) return contexts;
     contexts.push(JSON.parse(plainText(context)));
   }
   return contexts;
+}
+
+/**
+ * Estimates the size of a value as JSON, and stops above `limit`. JSON duplicates shared objects, so it can be far
+ * larger than the stored text.
+ */
+function measure(root: unknown, limit: number): number {
+  const values = [root];
+  let size = 0;
+  for (const value of values) {
+    const isList = value instanceof Map || value instanceof Set;
+    const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
+    size += typeof value === 'string' ? value.length : inner.length;
+    if (size > limit) break;
+    for (const one of inner) values.push(one);
+  }
+  return size;
+}
+
+/** Converts an encoded event to plain JSON without running user code. An event that would grow too much keeps its type. */
+export function explainEvent(text: string): string {
+  if (text.startsWith('{')) return text;
+  const event = decodePlain(text) as { readonly type: string } | undefined;
+  const limit = 4 * text.length;
+  if (event !== undefined && measure(event, limit) <= limit) return plainText(event);
+  return JSON.stringify({ type: event?.type ?? '', truncated: true });
 }
 
 const RESTING = {

@@ -1,4 +1,4 @@
-import type { AnyEventObject, AnyStateNode, SnapshotFrom } from 'xstate';
+import type { AnyEventObject, SnapshotFrom } from 'xstate';
 import { type ActorRow, headOf, type OutboxMessage } from '../../machines/durable/changes.ts';
 import {
   type CauseType,
@@ -7,13 +7,12 @@ import {
   type Resting,
 } from '../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../machines/durable/encoding.ts';
-import type { Json } from '../../machines/json.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { richText } from '../client/values.ts';
 import { bytesOfJson } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
-import { type ActorType, type ActorTypes, listEventTypes } from './actor-types.ts';
+import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isLater } from './migration.ts';
 import { load, MAX_ROW_LENGTH, type Replacement, save } from './persistence.ts';
@@ -29,7 +28,7 @@ import {
   splitName,
 } from './record.ts';
 import { describeError, Unstorable } from './values.ts';
-import { activeNodes, isRunning, REJECTED, RESOLVED, resolveNodes, snapshotOf } from './xstate-internals.ts';
+import { isRunning, machineOf, REJECTED, RESOLVED, resolveNodes, snapshotOf } from './xstate-internals.ts';
 
 /**
  * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
@@ -44,7 +43,7 @@ import { activeNodes, isRunning, REJECTED, RESOLVED, resolveNodes, snapshotOf } 
 export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
-  | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' | 'recover' }
+  | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' | 'recover' }
   /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
   /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
@@ -95,10 +94,12 @@ export type StepResult = {
   live?: LiveActor | undefined;
   /** The event that was delivered to the machine. */
   event?: AnyEventObject | undefined;
-  /** The actor's state value, set only if the actor ignored `event`. */
-  ignoredIn?: Json;
-  /** The active states of the child that received `event`, if the event was for a child. */
-  childStates?: readonly AnyStateNode[] | undefined;
+  /** The message had no effect: the machine knows its event, but the present state does not take it. */
+  isIgnored?: true;
+  /** Set to the reason if this code does not know the event. A message then becomes a dead letter. */
+  unknown?: string;
+  /** The actor's dead letters are to be deleted. */
+  isDiscarding?: true;
 };
 
 /**
@@ -107,7 +108,7 @@ export type StepResult = {
  */
 type MachineRun = Pick<
   StepResult,
-  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'ignoredIn' | 'childStates'
+  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'isIgnored' | 'unknown'
 > & {
   readonly ended: DurableActorEvent;
 };
@@ -158,11 +159,12 @@ export function step(
   }
   const result: StepResult = { event: ran?.event };
   if (ran?.failure !== undefined) result.failure = ran.failure;
-  if (ran?.ignoredIn !== undefined) result.ignoredIn = ran.ignoredIn;
-  if (ran?.childStates !== undefined) result.childStates = ran.childStates;
+  if (ran?.isIgnored) result.isIgnored = true;
   for (const effect of effects) {
     if (effect.type === 'write') write(result, ran as MachineRun);
     else if (effect.type === 'hold') result.isHeld = true;
+    else if (effect.type === 'keep') result.unknown = ran?.unknown as string;
+    else if (effect.type === 'discard') Object.assign(result, discard(row));
     else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
     else if (effect.type === 'suspend')
       Object.assign(result, suspend(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
@@ -181,6 +183,11 @@ function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: M
   result.live = live;
 }
 
+/** Discards an actor's dead letters. The unchanged row is stored as a step, so that the history records it. */
+function discard(row: ActorRow | null): StepResult {
+  return row === null ? { isDiscarding: true } : { isDiscarding: true, row, emitted: '[]' };
+}
+
 /** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
 function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
   const details = {
@@ -197,13 +204,14 @@ export function formatName(name: string): string {
 }
 
 function refuseUnknownType(name: string, cause: Cause): StepResult {
+  if (cause.type === 'message') return { unknown: `this code has no machine "${splitName(name)[0]}"` };
   const text = `${formatName(name)} cannot be read: the process that runs it has no machine "${splitName(name)[0]}"; start it with that machine`;
   const failure = { text, isUnreadable: true };
-  if (cause.type === 'message') return { failure, isHeld: true };
   return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
 }
 
 const IGNORED = { type: 'step.ignored' } as const;
+const UNKNOWN = { type: 'step.unknown' } as const;
 const MAX_REASON_LENGTH = 2000;
 const MAX_STACK_LENGTH = 8000;
 /**
@@ -231,7 +239,7 @@ function runMachine(
   const begin = (own: StepContext) =>
     instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
   let event: AnyEventObject | undefined;
-  let childStates: MachineRun['childStates'];
+  let isIgnored = false;
   let isReading = false;
   try {
     if (fault !== null) throw new Error(fault);
@@ -249,24 +257,18 @@ function runMachine(
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
       const hasMigrated = load(live, row, replacement);
-      // If a message cannot be decoded, defer it instead of failing the actor. The sender may be running newer code
-      // with a class that we do not know yet.
-      isReading = cause.type === 'message';
-      const delivery = prepareDelivery(live, cause);
       isReading = false;
+      const delivery = prepareDelivery(live, cause);
+      if (delivery !== null && 'unknown' in delivery) return { ended: UNKNOWN, unknown: delivery.unknown };
       event = delivery?.event;
-      if (cause.type === 'message' && cause.message.child !== undefined) {
-        const child = live.findActor(cause.message.child);
-        childStates = child && activeNodes(snapshotOf(child));
-      }
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = cause.type === 'replace' && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
-      if (!(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover')))) {
-        const ignoredIn = snapshotOf(live.root).value as Json;
-        return { ended: IGNORED, event, ignoredIn, ...(stored === null ? { row } : {}) };
-      }
+      isIgnored = !(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover')));
+      // No client learns that a message was ignored, so it is stored as a step and shows in the history.
+      if (isIgnored && cause.type !== 'message')
+        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = save(live);
     }
     const last = instances.at(-1) as LiveActor;
@@ -277,7 +279,7 @@ function runMachine(
       ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
       row,
       event,
-      childStates,
+      ...(isIgnored && { isIgnored }),
       emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
       sent: buildMessages(instances, context),
       forCallbacks: both((live) => live.forCallbacks),
@@ -306,14 +308,13 @@ function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
   return types.environment.defaultInput(name, type.schemas);
 }
 
-/**
- * Returns the event that `cause` should deliver, or null if there is none. The returned `run` function delivers the
- * event and reports whether the actor needs to be saved.
- */
-function prepareDelivery(
-  live: LiveActor,
-  cause: Cause,
-): { readonly event: AnyEventObject; run(): boolean } | null {
+/** An event for the machine. `run` delivers it, and reports whether it had an effect. */
+type Delivery = { readonly event: AnyEventObject; run(): boolean };
+/** The reason why this code cannot deliver a message. */
+type Unknown = { readonly unknown: string };
+
+/** Returns the event that `cause` should deliver, or null if there is none. */
+function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | null {
   const { codec, environment } = live.types;
   if (cause.type === 'timer') {
     const timer = live.timers.find(({ key }) => key === cause.key);
@@ -334,12 +335,25 @@ function prepareDelivery(
       run: () => live.deliver(to, event),
     };
   }
-  if (cause.type !== 'send' && cause.type !== 'message') return null;
-  const { event: text, child } = cause.type === 'send' ? { ...cause, child: undefined } : cause.message;
-  const event = codec.decode(text, live) as AnyEventObject;
-  if (cause.type === 'send' && environment.refusesEvent(event.type)) return { event, run: () => false };
-  const to: Address = child === undefined ? [live.name] : [live.name, child];
-  return { event, run: () => live.deliver(to, event) };
+  if (cause.type === 'message') return prepareMessage(live, cause.message);
+  if (cause.type !== 'send') return null;
+  const event = codec.decode(cause.event, live) as AnyEventObject;
+  return { event, run: () => !environment.refusesEvent(event.type) && live.deliver([live.name], event) };
+}
+
+function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage): Delivery | Unknown {
+  let event: AnyEventObject;
+  try {
+    event = live.types.codec.decode(text, live) as AnyEventObject;
+  } catch (error) {
+    // The sender may run other code, with a class that this code lacks.
+    return { unknown: describeError(error).slice(0, MAX_REASON_LENGTH) };
+  }
+  const receiver = live.findActor(child);
+  const machine = machineOf(receiver?.logic);
+  if (machine !== null && !knowsEvent(machine, event.type))
+    return { unknown: `the machine ${machine.id} does not know ${event.type}` };
+  return { event, run: () => receiver !== undefined && live.offer(receiver, event) };
 }
 
 /**

@@ -1,4 +1,10 @@
-import type { ActorChange, ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
+import type {
+  ActorChange,
+  ActorRow,
+  MailboxCounts,
+  MessageQuery,
+  OutboxMessage,
+} from '../../machines/durable/changes.ts';
 import type { IdempotencyKey } from '../../machines/operations.ts';
 import type { StoredResult } from '../protocol/idempotency.ts';
 
@@ -14,10 +20,7 @@ export type ActorStore = {
    * for an actor, even across clusters.
    */
   epochOf(name: string): string;
-  /**
-   * Present if actors are partitioned across several processes. In that case all actor-to-actor messages arrive through
-   * `scan`, including those sent by this process.
-   */
+  /** Present if actors are partitioned across several processes. */
   readonly share?: {
     /** Reports whether this process owns the actor and may start new work for it. */
     holds(name: string): boolean;
@@ -38,11 +41,13 @@ export type ActorStore = {
    */
   commit(changes: readonly ActorChange[], done: (index: number) => void): void;
   /**
-   * Finds work left behind by previous owners: the actors that need recovery, and the undelivered messages in commit
-   * order. If actors are partitioned (see `share`), `done` is called again for each newly acquired partition and for
-   * new messages.
+   * Reports the work that this epoch has not seen yet: the actors that need recovery, and the numbers of messages. `done`
+   * is called again for new messages and for newly acquired partitions. Each message is counted once, and before the
+   * callback of any commit that follows in the store.
    */
-  scan(done: (names: readonly string[], outbox: readonly OutboxMessage[]) => void): void;
+  scan(done: (names: readonly string[], arrivals: readonly MailboxCounts[]) => void): void;
+  /** Reads messages in commit order. It returns only messages that `scan` has counted. */
+  readMessages(query: MessageQuery, done: (messages: readonly OutboxMessage[]) => void): void;
   /**
    * Finds up to `limit` actors that have a timer due at or before `nowMs`. An actor is not reported again until its row
    * is rewritten.

@@ -63,6 +63,7 @@ export function stepRow({
   time,
   cause,
   from,
+  ignored,
   event,
   value,
   status,
@@ -74,6 +75,7 @@ export function stepRow({
     type.startsWith('actorum.') ? '' : type,
     Object.keys(fields).length === 0 ? '' : shortened(JSON.stringify(fields), 100),
     from === undefined ? '' : `from ${from}`,
+    ignored ? '(ignored)' : '',
     error === undefined ? '' : `(${shortened(error, 200)})`,
     followsGap ? '(earlier steps are no longer kept)' : '',
   ];
@@ -117,6 +119,7 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ['since', since === null ? [] : [`${age(since)} ago (${utcText(since)})`]],
     ['invocations', invocations.flatMap((one) => invocationLines(one, isHalted))],
     ['timers', timers.map(timerText)],
+    ['undelivered', undeliveredLines(snapshot)],
     ['takes', status === 'active' ? [takes.join(', ') || 'no events'] : []],
     ['version', version === null ? [] : [version]],
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
@@ -133,6 +136,17 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     all.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`),
   );
   return [headline(title, snapshot), ...lines].join('\n');
+}
+
+/** `--json` has more. */
+const SHOWN_UNDELIVERED = 10;
+
+function undeliveredLines({ undelivered, undeliveredCount }: ExplainedSnapshot): readonly string[] {
+  const lines = undelivered
+    .slice(0, SHOWN_UNDELIVERED)
+    .map(({ from, event }) => `${event.type} from ${from}`);
+  const more = undeliveredCount - lines.length;
+  return more > 0 ? [...lines, `and ${formatNumber(more)} more`] : lines;
 }
 
 function invocationLines(

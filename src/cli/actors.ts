@@ -78,12 +78,13 @@ const ACTORS = command(
       ['send TYPE ID EVENT', 'send an event: its type, or JSON'],
       [
         'retry TYPE [ID]',
-        'let suspended actors go on. Without an id, this and the next five change all that match',
+        'let suspended actors go on. Without an id, this and the next six change all that match',
       ],
       ['pause TYPE [ID]', 'stop actors: they refuse events, and their timers, invocations and messages wait'],
       ['resume TYPE [ID]', 'let paused actors go on'],
       ['fire TYPE [ID]', 'fire the next timer now'],
       ['replace TYPE [ID]', 'set --value, --context or both. No action runs'],
+      ['discard TYPE [ID]', 'delete the events that are kept because the code does not know them'],
       ['delete TYPE [ID]', 'delete actors with their histories'],
       [
         'check-upgrade FILE...',
@@ -133,6 +134,7 @@ const DONE = {
   resume: 'resumed',
   fire: 'fired a timer of',
   replace: 'replaced',
+  discard: 'discarded the undelivered events of',
   delete: 'deleted',
 } as const;
 /** How many steps `show` prints. */
@@ -156,6 +158,7 @@ const ACTIONS: { readonly [name: string]: Action } = {
   resume: repair('resume'),
   fire: repair('fire'),
   replace: repair('replace', 'value', 'context'),
+  discard: repair('discard'),
   delete: repair('delete'),
   'check-upgrade': { operands: 'FILE...', options: ['limit', 'stepTimeoutMs'], run: checkUpgrade },
 };
@@ -366,6 +369,11 @@ async function repairOne(
     await print({ changed, refused: [] }, () =>
       changed > 0 ? `deleted ${type} ${id}` : `${type} ${id} does not exist`,
     );
+    return true;
+  }
+  if (name === 'discard') {
+    await actor.discard();
+    await print({ changed: 1, refused: [] }, () => `${DONE.discard} ${type} ${id}`);
     return true;
   }
   const snapshot = await (name === 'replace' ? actor.replace(stateOf(given)) : actor[name]());

@@ -116,6 +116,11 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return this.#change('fire', {}, options);
   }
 
+  /** @see ClusterActor.discard */
+  discard(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('discard', {}, options);
+  }
+
   /** @see ClusterActor.resume */
   resume(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('resume', {}, options);

@@ -205,6 +205,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     await this.#change('delete', 'DELETE', {}, options);
   }
 
+  /** Deletes the events that are kept for the actor because its code does not know them. See `undelivered`. */
+  async discard(options: SendOptions = {}): Promise<void> {
+    await this.#repair('discard', {}, options);
+  }
+
   /** Sends a change after the earlier ones of this object have ended. */
   async #change(
     type: string,

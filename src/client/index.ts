@@ -31,5 +31,6 @@ export type {
   HistoryStep,
   OpenInvocation,
   PendingTimer,
+  UndeliveredEvent,
 } from './snapshots.ts';
 export type { Watch } from './watch.ts';

@@ -49,6 +49,7 @@ export class RequestFailed extends Error {
       'pause',
       'resume',
       'fire',
+      'discard',
       'replace',
     ].includes(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';

@@ -119,6 +119,14 @@ export type OpenInvocation = {
   readonly retryAt: number | null;
 };
 
+/** An event of another actor that is kept, because the receiver's code does not know it. */
+export type UndeliveredEvent = {
+  /** The sender, as `type/id`. */
+  readonly from: string;
+  /** In plain JSON. */
+  readonly event: { readonly type: string; readonly [field: string]: unknown };
+};
+
 /** A snapshot with all that explains why the actor is in its state. */
 export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
   /** The `version` of its machine; null without one. */
@@ -127,12 +135,16 @@ export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> exte
   readonly since: number | null;
   readonly timers: readonly PendingTimer[];
   readonly invocations: readonly OpenInvocation[];
+  /** The oldest 1,000 of the undelivered events, or fewer if they are large. `undeliveredCount` counts all. */
+  readonly undelivered: readonly UndeliveredEvent[];
+  readonly undeliveredCount: number;
   /** The stack of `error`, if your code has thrown it. */
   readonly stack: string | undefined;
 
   constructor(
     sent: SentSnapshot &
-      Pick<ExplainedSnapshot<M>, 'version' | 'since' | 'timers' | 'invocations'> & {
+      Pick<ExplainedSnapshot<M>, 'version' | 'since' | 'timers' | 'invocations'> &
+      Partial<Pick<ExplainedSnapshot<M>, 'undelivered' | 'undeliveredCount'>> & {
         readonly error: { readonly stack: string | null } | null;
       },
   ) {
@@ -141,6 +153,8 @@ export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> exte
     this.since = sent.since;
     this.timers = sent.timers;
     this.invocations = sent.invocations;
+    this.undelivered = sent.undelivered ?? [];
+    this.undeliveredCount = sent.undeliveredCount ?? 0;
     this.stack = sent.error?.stack ?? undefined;
   }
 }
@@ -151,9 +165,11 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   readonly time: number;
   readonly cause:
     | ('create' | 'send' | 'message' | 'timer' | 'invocation')
-    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'recover' | 'suspend');
+    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'discard' | 'recover' | 'suspend');
   /** The sender of a `message`, as `type/id`. */
   readonly from: string | undefined;
+  /** The state did not take the event of this `message`. */
+  readonly ignored: boolean;
   readonly event:
     | EventFrom<M>
     | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
@@ -161,13 +177,15 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   readonly followsGap: boolean;
 
   constructor(
-    sent: SentSnapshot & Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'>,
+    sent: SentSnapshot &
+      Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'> & { readonly ignored?: true },
     followsGap: boolean,
   ) {
     super(sent);
     this.time = sent.time;
     this.cause = sent.cause;
     this.from = sent.from;
+    this.ignored = sent.ignored === true;
     this.event = revive(sent.event);
     this.followsGap = followsGap;
   }

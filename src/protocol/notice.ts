@@ -9,7 +9,7 @@ export type Notice = {
     | 'foreign message'
     | 'unreadable message'
     | 'failed actor'
-    | 'held event'
+    | 'undelivered event'
     | 'actor log'
     | 'clock skew';
   readonly text: string;

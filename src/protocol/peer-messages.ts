@@ -223,10 +223,11 @@ function isOwnerRequest(value: unknown, src: string): boolean {
   if (op.type === 'create') return isText(op.input ?? '');
   if (op.type === 'fire') return isText(op.timer ?? '');
   if (op.type === 'replace') return isText(op.state);
-  return op.type === 'retry' || op.type === 'pause' || op.type === 'resume' || op.type === 'remove';
+  return ['retry', 'pause', 'resume', 'discard', 'remove'].includes(op.type as string);
 }
 
-function isActorChange({ name, timeMs, row, emitted, step, sent, taken, request, cause }: Fields): boolean {
+function isActorChange(change: Fields): boolean {
+  const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = change;
   return (
     isText(name) &&
     isClock(timeMs) &&
@@ -236,6 +237,8 @@ function isActorChange({ name, timeMs, row, emitted, step, sent, taken, request,
     isText(cause ?? '') &&
     (sent === undefined || isListOf(sent, isOutboxMessage)) &&
     (taken === undefined || isListOf(taken, isText)) &&
+    (kept === undefined || isListOf(kept, isText)) &&
+    (discarded === undefined || discarded === 'undelivered' || discarded === 'all') &&
     (request === undefined ||
       (isFields(request) &&
         isIdempotencyKey(request.once) &&

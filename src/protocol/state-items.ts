@@ -37,6 +37,9 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['minutes', v.tuple([count, v.tuple([count, v.array(count), v.nullable(v.string())])])],
   ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
+  ['waiting/', v.tuple([count, v.string()])],
+  ['undelivered/', v.tuple([count, v.string()])],
+  ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count])])],
 ];
 
 /**

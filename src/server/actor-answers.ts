@@ -74,7 +74,7 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 }
 
 /** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
-const PUBLIC_FIELDS = ['index', 'time', 'cause', 'value', 'status', 'takes', 'version', 'since'];
+const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor has failed';
 
 function limitSnapshot(text: string, { context: select, show = [] }: Limited): string {
@@ -93,6 +93,8 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
   else shown.output = show.includes('output') ? all.output : null;
   // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.
   for (const child of all.children ?? []) delete child.context;
+  for (const letter of all.undelivered ?? [])
+    letter.event = limitEvent(letter.event, show.includes('events'));
   if ('timers' in all && !hasDetails) {
     const error = all.error && { message: HIDDEN_ERROR, stack: null };
     Object.assign(shown, { timers: [], invocations: [], children: [], error });

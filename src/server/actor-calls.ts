@@ -8,7 +8,7 @@ import {
 } from '../../machines/operations.ts';
 import { traceRequest } from '../actors/actor-monitor.ts';
 import type { ActorService } from '../actors/actor-service.ts';
-import type { ActorType } from '../actors/actor-types.ts';
+import { type ActorType, knowsEvent } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { buildUnknownEventError } from '../actors/reads.ts';
 import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
@@ -47,7 +47,7 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
     | { readonly type: 'create'; readonly input?: unknown }
     | { readonly type: 'replace'; readonly state: unknown }
     | { readonly type: 'fire'; readonly timer?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'remove' }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' }
   );
 
 /**
@@ -62,7 +62,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
-  let call = type.schemas === null ? given : await validateCall(actors, type.schemas, given);
+  let call = type.schemas === null ? given : await validateCall(actors, type, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encodeField(actors, call[field as keyof ActorCall], field) : null;
   let limited = ask === null ? null : (await ask(buildQuestion(call))).limited;
@@ -166,23 +166,38 @@ async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<
 /**
  * Reads an actor's snapshot, including its timers, invocations and accepted event types.
  * @returns `text`, the snapshot as JSON, or null if the actor does not exist; `written`, the log index of the actor's
- *   last write; and `index`, the log index at which the read was served
+ *   last write; `index`, the log index at which the read was served; and `absent`, the fields for the error if it
+ *   does not exist
  */
 export async function readActor(
   caller: Caller,
   type: string,
   id: string,
   seen: number | null,
-): Promise<{ readonly text: string | null; readonly written: number; readonly index: number }> {
+): Promise<{
+  readonly text: string | null;
+  readonly written: number;
+  readonly index: number;
+  readonly absent?: object;
+}> {
   const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
-  const { view, takes, details, written = 0, index } = await readOrFail(caller.actors, type, id, seen);
-  if (view === null) return { text: null, written, index };
+  const {
+    view,
+    takes,
+    details,
+    undelivered = '',
+    written = 0,
+    index,
+  } = await readOrFail(caller.actors, type, id, seen);
+  // The hook has no snapshot to judge by, so its callers do not get the dead letters of a missing actor.
+  if (view === null)
+    return { text: null, written, index, absent: caller.ask === null ? JSON.parse(`{${undelivered}}`) : {} };
   // The actor may have changed since the `authorize` hook saw it, so call the hook again with the snapshot that is
   // actually returned.
   const { limited } = dependsOnActor
     ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
     : audience;
-  const fields = JSON.stringify(takes) + (details === undefined ? '' : `,${details}`);
+  const fields = [JSON.stringify(takes), details, undelivered].filter(Boolean).join();
   const text = formatSnapshot(
     { ...audience, limited },
     answerText(written, view, 'takes', fields),
@@ -210,14 +225,15 @@ async function readOrFail(actors: ActorService, type: string, id: string, seen: 
 
 /**
  * Validates the call's event or input against the machine's schema. Returns the call with the parsed value.
- * @throws HttpError 400 if the value is invalid; 503 if, during a rolling deploy, only another version of the machine
- *   knows the event type
+ * @throws HttpError 400 if the value is invalid; 503 if, during a rolling deploy, another version of the machine may
+ *   know the event type
  */
 async function validateCall(
   actors: ActorService,
-  { input, events }: Schemas,
+  { schemas, machine }: ActorType,
   call: ActorCall,
 ): Promise<ActorCall> {
+  const { input, events } = schemas as Schemas;
   if (call.type === 'create' && input !== undefined)
     return {
       ...call,
@@ -226,7 +242,7 @@ async function validateCall(
   if (call.type !== 'send' || events === undefined) return call;
   const given = call.event as AnyEventObject;
   const result = await validateEvent(events, given);
-  if (result.issues !== undefined && actors.deploy?.awaitsEvent(call.actor, given.type, 'machine'))
+  if (result.issues !== undefined && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, given.type))
     throw unavailable(buildUnknownEventError(call.actor, given.type).text);
   const event = requireValid(result, 'event');
   checkEvent(event);

@@ -39,7 +39,7 @@ import { QUERIES } from './route-schemas.ts';
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire'] as const;
+const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
@@ -191,11 +191,17 @@ async function read(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<string> {
-  const { text, written, index } = await readActor(caller, actor, id, parseSeenIndex(request));
+  const { text, written, index, absent } = await readActor(caller, actor, id, parseSeenIndex(request));
   reply.header('actorum-index', index);
   if (text === null) {
     const details = caller.actors.types.get(actor)?.isExplicit ? { creation: 'explicit' } : {};
-    throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`, {}, details);
+    throw new HttpError(
+      404,
+      ERROR.keyDoesNotExist,
+      `${actor} ${id} does not exist`,
+      {},
+      { ...details, ...absent },
+    );
   }
   reply.header('etag', etag(written)).type(JSON_TYPE);
   return text;

@@ -19,7 +19,18 @@ export type AuthorizedSnapshot = {
 /** An action that a client requests, and its target. The `authorize` hook allows or denies it. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
-      | { readonly action: 'read' | 'history' | 'delete' | 'retry' | 'pause' | 'resume' | 'replace' | 'fire' }
+      | {
+          readonly action:
+            | 'read'
+            | 'history'
+            | 'delete'
+            | 'retry'
+            | 'pause'
+            | 'resume'
+            | 'replace'
+            | 'fire'
+            | 'discard';
+        }
       | { readonly action: 'send'; readonly event: AnyEventObject }
       | { readonly action: 'create'; readonly input: unknown }
     ))

@@ -259,7 +259,11 @@ export function addActorMetrics(
       for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
   });
   gauge(named('outbox_events', 'Events between actors that wait for their receivers'), (self) =>
-    self.set(backlog()?.outbox ?? 0),
+    self.set(backlog()?.outbox.waiting ?? 0),
+  );
+  gauge(
+    named('undelivered_events', 'Events between actors that are kept because the code does not know them'),
+    (self) => self.set(backlog()?.outbox.undelivered ?? 0),
   );
   const failures = new Counter(
     named(

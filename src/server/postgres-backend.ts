@@ -200,7 +200,7 @@ type Parts = Parameters<typeof openReads>[1] &
 function createBackend(parts: Parts): OpenBackend {
   const { cluster, database, worker, router, transport, types } = parts;
   return ({ timers, keepAliveMs }) => {
-    const reads = openReads(database, { ...parts, deploy: worker.deploy });
+    const reads = openReads(database, { ...parts, hasOtherCode: worker.hasOtherCode });
     const streams = new StepStreams(database, timers, keepAliveMs);
     worker.events.subscribe((event) => {
       if (event.type === 'committed' && streams.size > 0)
@@ -211,7 +211,7 @@ function createBackend(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
-        deploy: worker.deploy,
+        hasOtherCode: worker.hasOtherCode,
         request(op) {
           worker.witness(op.ifIndex);
           return router.request(op);

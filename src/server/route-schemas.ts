@@ -90,6 +90,10 @@ const OBJECT = { type: 'object' };
 const NAMES = listOf(TEXT);
 const PATH = listOf({ type: ['string', 'integer'] });
 const REPLACEMENT = { value: STATE_VALUE, context: OBJECT };
+const UNDELIVERED = {
+  undelivered: listOf(fields({ from: TEXT, event: named('Event') })),
+  undeliveredCount: INDEX,
+};
 
 export const COMPONENTS = {
   Event: fields({ type: TEXT }),
@@ -107,6 +111,7 @@ export const COMPONENTS = {
       fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
     ),
     error: orNull(fields({ message: TEXT, stack: orNull(TEXT) })),
+    ...UNDELIVERED,
   }),
   Error: fields(
     { code: INDEX, text: TEXT, applied: { enum: [false, 'unknown'] } },
@@ -116,6 +121,7 @@ export const COMPONENTS = {
       context: TEXT,
       path: PATH,
       issues: listOf(fields({ path: PATH, message: TEXT })),
+      ...UNDELIVERED,
     },
   ),
 };
@@ -187,6 +193,7 @@ export const OPERATIONS: Operations = {
     repair('pause', 'Pauses an actor'),
     repair('resume', 'Lets a paused or suspended actor go on'),
     repair('fire', 'Fires the timer with this key now, or else the next one', fields({}, { timer: TEXT })),
+    { ...repair('discard', 'Deletes the undelivered events of an actor'), answer: WRITTEN },
     repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
   ],
   'PUT /actors/:type/*': [
@@ -223,7 +230,7 @@ export const OPERATIONS: Operations = {
       query: QUERIES.bulk,
       headers: ['Idempotency-Key'],
       body: fields(
-        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'delete'] } },
+        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'discard', 'delete'] } },
         REPLACEMENT,
       ),
       answer: fields({

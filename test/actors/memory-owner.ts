@@ -2,6 +2,7 @@ import type { AnyStateMachine } from 'xstate';
 import {
   type ActorChange,
   type ActorRow,
+  countMessage,
   type OutboxMessage,
   outcomeOf,
 } from '../../machines/durable/changes.ts';
@@ -85,8 +86,8 @@ export class MemoryOwner {
   }
 
   /** Replaces the owner, and lets no time pass. */
-  crash(): void {
-    this.#own([]);
+  crash(...machines: AnyStateMachine[]): void {
+    this.#own(machines);
   }
 
   async advance(ms: number): Promise<void> {
@@ -162,9 +163,14 @@ export class MemoryOwner {
       this.#schedule.after(1, () => (epoch === this.#epoch ? run() : undefined));
     const reported = new Map<string, ActorRow>();
     const waiting: (readonly [ActorChange, (index: number) => void])[] = [];
+    let onScan: Parameters<ActorStore['scan']>[0] = () => {};
     const flush = () => {
       if (this.isStalled) return void this.#schedule.after(100, () => later(flush));
-      for (const [change, done] of waiting.splice(0)) done(this.#apply(JSON.parse(JSON.stringify(change))));
+      for (const [change, done] of waiting.splice(0)) {
+        const index = this.#apply(JSON.parse(JSON.stringify(change)));
+        if (change.sent !== undefined) onScan([], change.sent.map(countMessage));
+        done(index);
+      }
     };
     return {
       epochOf: () => `e${epoch}`,
@@ -180,8 +186,16 @@ export class MemoryOwner {
       },
       scan: (done) => {
         const names = [...this.rows].flatMap(([name, [, row]]) => (row.needsRecovery ? [name] : []));
-        const messages = [...this.outbox.values()];
-        later(() => done(names, messages));
+        const arrivals = [...this.outbox.values()].map(countMessage);
+        onScan = done;
+        later(() => done(names, arrivals));
+      },
+      readMessages: ({ to, isUndelivered, after, limit }, done) => {
+        const all = [...this.outbox.values()];
+        const messages = all
+          .slice(all.findIndex(({ id }) => id === after) + 1)
+          .filter((one) => one.to === to && (one.isUndelivered === true) === isUndelivered);
+        later(() => done(messages.slice(0, limit)));
       },
       finished: (_type, _beforeMs, _limit, done) => later(() => done([])),
       dueTimers: (nowMs, limit, done) => {
@@ -202,11 +216,16 @@ export class MemoryOwner {
   }
 
   #apply(change: ActorChange): number {
-    const { name, row, emitted, sent = [], taken = [], request } = change;
+    const { name, row, emitted, sent = [], taken = [], kept = [], discarded, request } = change;
     const index = this.committed.push(change);
     if (row === null) this.rows.delete(name);
     else if (row !== undefined)
       this.rows.set(name, [emitted === undefined ? (this.rows.get(name)?.[0] ?? 0) : index, row]);
+    for (const message of this.outbox.values()) {
+      const { id, to, isUndelivered } = message;
+      if (kept.includes(id)) this.outbox.set(id, { ...message, isUndelivered: true });
+      else if (to === name && (discarded === 'all' || (discarded && isUndelivered))) this.outbox.delete(id);
+    }
     for (const message of sent) this.outbox.set(message.id, message);
     for (const id of taken) this.outbox.delete(id);
     if (request !== undefined)

@@ -1,10 +1,5 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
-import {
-  type ActorChange,
-  type ActorSummary,
-  type OutboxMessage,
-  summaryOf,
-} from '../../../machines/durable/changes.ts';
+import { type ActorChange, type ActorSummary, summaryOf } from '../../../machines/durable/changes.ts';
 import {
   decodeRow,
   decodeStep,
@@ -24,6 +19,7 @@ import {
 import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
 import { fromSortable, sortable } from './key-registers.ts';
+import { OUTBOX, OUTBOX_PREFIXES, OutboxTables, toMessageRecord } from './outbox-tables.ts';
 import { type FrozenItems, type StateItems, take } from './state-items.ts';
 
 /**
@@ -35,7 +31,6 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
  * | `blocks/name/step`     | the short history steps in the block starting at `step`  |
  * | `history/name/step`    | one long history step: `[previous revision, ...texts]`   |
- * | `outbox/id`            | `[position in its commit, message]`                      |
  * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
  * | `count/type/group`     | `[count, summary]`                                       |
  * | `state/group/id`       | nothing                                                  |
@@ -50,7 +45,6 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
 export const ACTORS = 'actors/';
 const BLOCKS = 'blocks/';
 const HISTORY = 'history/';
-export const OUTBOX = 'outbox/';
 const DELETED = 'deleted/';
 const COUNT = 'count/';
 const STATE = 'state/';
@@ -58,7 +52,17 @@ const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
 /** The key prefixes of all items that describe existing actors. Deletion markers are not included. */
-export const ACTOR_PREFIXES = [ACTORS, BLOCKS, HISTORY, OUTBOX, COUNT, STATE, AGE, TIMERS, RECOVER];
+export const ACTOR_PREFIXES = [
+  ACTORS,
+  BLOCKS,
+  HISTORY,
+  ...OUTBOX_PREFIXES,
+  COUNT,
+  STATE,
+  AGE,
+  TIMERS,
+  RECOVER,
+];
 
 const NOTHING = [0, null] as const;
 /**
@@ -94,7 +98,6 @@ const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] 
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
-type OutboxItem = readonly [number, readonly [position: number, OutboxMessage]];
 type ActorItem = readonly [
   number,
   readonly [EncodedRow, number, readonly [number, number, number], readonly StepItem[]],
@@ -108,10 +111,12 @@ type CountItem = readonly [number, readonly [number, ActorSummary]];
  * class never runs user code.
  */
 export class ActorTables {
+  readonly outbox: OutboxTables;
   readonly #items: StateItems;
 
   constructor(items: StateItems) {
     this.#items = items;
+    this.outbox = new OutboxTables(items);
   }
 
   /** Returns the actor named `name` (`type/id`), or null if it does not exist. */
@@ -121,10 +126,9 @@ export class ActorTables {
   }
 
   /** Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages. */
-  apply({ name, timeMs, row, emitted, step, sent = [], taken = [] }: ActorChange, revision: number): void {
-    for (const [position, message] of sent.entries())
-      this.#items.add(OUTBOX + message.id, [revision, [position, message]]);
-    for (const id of taken) this.#items.set(OUTBOX + id, undefined);
+  apply(change: ActorChange, revision: number): void {
+    const { name, timeMs, row, emitted, step } = change;
+    this.outbox.apply(change, revision);
     if (row === undefined) return;
     const before = this.get(name);
     if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
@@ -168,7 +172,7 @@ export class ActorTables {
         index,
         [record.before, ...record.step],
       ]);
-    else this.#items.set(OUTBOX + record.message.id, [index, [record.place, record.message]]);
+    else this.outbox.load(record);
   }
 
   /** Writes an actor and updates the indexes. `before` is null for a new actor; `after` is null for a deleted one. */
@@ -299,14 +303,6 @@ export class ActorTables {
     return this.#listSuffixes([RECOVER], null, Number.POSITIVE_INFINITY);
   }
 
-  /** Returns all outbox messages, in commit order. */
-  outbox(): readonly OutboxMessage[] {
-    const items = this.#items.scan<OutboxItem>(OUTBOX);
-    return Array.from(items, ([, [revision, [position, message]]]) => ({ revision, position, message }))
-      .sort((a, b) => a.revision - b.revision || a.position - b.position)
-      .map(({ message }) => message);
-  }
-
   #delete(name: string, actor: Actor, revision: number): void {
     this.#trim(name, actor.firstStep, actor.nextStep, actor.singleEnd);
     this.#items.set(deletionName(name), [revision, null]);
@@ -364,10 +360,7 @@ export class ActorTables {
  * @param items used to look up the actor that a history block belongs to
  */
 export function toBackupRecords(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
-  if (name.startsWith(OUTBOX)) {
-    const [index, [position, message]] = item as OutboxItem;
-    return [{ message, index, place: position }];
-  }
+  if (name.startsWith(OUTBOX)) return [toMessageRecord(item)];
   if (name.startsWith(ACTORS)) {
     const { row, index, sinceMs: since, firstStep, nextStep, open } = decodeActor(item as ActorItem);
     const actor = fromSortable(name.slice(ACTORS.length));

@@ -3,9 +3,10 @@ import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { RegisterItem } from '../register-type.ts';
-import { ACTOR_PREFIXES, ACTORS, type ActorTables, OUTBOX, toBackupRecords } from './actor-tables.ts';
+import { ACTOR_PREFIXES, ACTORS, type ActorTables, toBackupRecords } from './actor-tables.ts';
 import { REQUESTS } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import { OUTBOX } from './outbox-tables.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
 /** This module converts the replicated state to backup records, and restores the state from such records. */

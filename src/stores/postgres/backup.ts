@@ -105,10 +105,14 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
   );
   // Commit indexes from different workers are not comparable, so export every outbox message with index 0. The row
   // number (`place`) preserves the order of the messages.
-  yield* all<{ message: string; place: number }>(
-    'select message, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
+  yield* all<{ message: string; is_undelivered: boolean; place: number }>(
+    'select message, is_undelivered, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     ['message'],
-    ({ message, place }) => ({ message: JSON.parse(message), index: 0, place }),
+    ({ message, is_undelivered: isUndelivered, place }) => ({
+      message: { ...JSON.parse(message), ...(isUndelivered && { isUndelivered }) },
+      index: 0,
+      place,
+    }),
   );
   yield* all<{ series: string; floor: number; results: [number, number, string, number][] }>(
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
@@ -176,7 +180,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
       return refused(`the type of ${record.actor.slice(0, 60)}… has more than ${MAX_TYPE_BYTES} bytes`);
     writes.load(record);
   }
-  await query('select $schema.write(0, $1, $2, $3, $4, $5, $6, $7, $8)', writes.lists(0));
+  await query('select $schema.write(0, $1, $2, $3, $4, $5, $6, $7, $8, $9, $10)', writes.lists(0));
   await query(
     'update $schema.store set restore_id = $1, restore_parts = $2, restore_time = clock_timestamp()',
     [toText(op.id), parts + 1],

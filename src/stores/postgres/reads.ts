@@ -1,6 +1,6 @@
 import type { ActorSummary } from '../../../machines/durable/changes.ts';
 
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import {
   type ActorFilter,
   type ActorService,
@@ -10,7 +10,14 @@ import {
 } from '../../actors/actor-service.ts';
 import { type HttpError, unavailable } from '../../actors/errors.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { ABSENT, buildDeployError, buildReadOutcome, showActor } from '../../actors/reads.ts';
+import {
+  ABSENT,
+  buildDeployError,
+  buildReadOutcome,
+  SHOWN_UNDELIVERED,
+  showActor,
+  withUndelivered,
+} from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
@@ -26,11 +33,15 @@ import {
 import type { Topology } from './worker.ts';
 
 type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere'>;
+type ReadHost = Pick<OwnerHost, 'types' | 'sandbox' | 'hasOtherCode'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
- * A row returned by the SQL function `read_actors`. If the actor does not exist, all columns but `position` are null.
+ * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
  */
-type Found = { readonly position: number } & Pick<ActorColumns, 'index' | 'since_ms' | 'view' | 'details'>;
+type Found = { readonly position: number; readonly undelivered: number; readonly oldest: string } & Pick<
+  ActorColumns,
+  'index' | 'since_ms' | 'view' | 'details'
+>;
 
 /** The maximum number of lookups that are batched into one SQL query. Further lookups start a new batch. */
 const MAX_READS = 100;
@@ -49,14 +60,9 @@ export function asUnavailable(error: unknown): never {
  * Creates the read operations of the actor API. They query the database directly instead of asking the worker that owns
  * the actor. Writes are acknowledged only after they commit, so these reads are linearizable without a lease.
  */
-export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 'sandbox' | 'deploy'>): Reads {
+export function openReads(database: Database, host: ReadHost): Reads {
   const query = <Row>(text: string, ...values: unknown[]) =>
     database.read<Row>(text, values).catch(asUnavailable);
-  const find = inBatches((names: readonly string[]) =>
-    database
-      .rows<Found>('read_actors', [names.map(toText), names.map(partitionOf)], database.read)
-      .catch(asUnavailable),
-  );
 
   async function readGroups(type: string, filter: ActorFilter): Promise<readonly Group[]> {
     const rows = await query<Group>(
@@ -78,23 +84,7 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
       return types.map((type) => known.has(type));
     }),
 
-    async read(type, id) {
-      const name = nameOf(type, id);
-      const found = await find(name).catch((error: HttpError) => error);
-      if (found instanceof Error)
-        return {
-          outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text: found.message },
-          index: null,
-        };
-      if (found.view === null) return { outcome: ABSENT, index: found.position };
-      const actor = showActor({ ...host, wallMs }, name, decodeRowColumns(found));
-      if (actor.fault !== undefined && host.deploy?.awaitsCode(name))
-        return { outcome: buildDeployError(actor.fault), index: null };
-      return {
-        outcome: buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()),
-        index: found.position,
-      };
-    },
+    read: openActorRead(database, host),
 
     async history(type, id, { after, limit }) {
       type Row = {
@@ -177,6 +167,36 @@ export function openReads(database: Database, host: Pick<OwnerHost, 'types' | 's
       }));
       return { groups: counts.filter(({ count }) => count > 0), index: 0 };
     },
+  };
+}
+
+function openActorRead(database: Database, host: ReadHost): Reads['read'] {
+  const find = inBatches((names: readonly string[]) =>
+    database
+      .rows<Found>(
+        'read_actors',
+        [names.map(toText), names.map(partitionOf), SHOWN_UNDELIVERED.limit, SHOWN_UNDELIVERED.characters],
+        database.read,
+      )
+      .catch(asUnavailable),
+  );
+  return async (type, id) => {
+    const name = nameOf(type, id);
+    const found = await find(name).catch((error: HttpError) => error);
+    if (found instanceof Error)
+      return {
+        outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text: found.message },
+        index: null,
+      };
+    const answer = (outcome: Outcome) => ({
+      outcome: withUndelivered(outcome, JSON.parse(found.oldest), found.undelivered),
+      index: found.position,
+    });
+    if (found.view === null) return answer(ABSENT);
+    const actor = showActor({ ...host, wallMs }, name, decodeRowColumns(found));
+    if (actor.fault !== undefined && host.hasOtherCode?.(type))
+      return { outcome: buildDeployError(actor.fault), index: null };
+    return answer(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
   };
 }
 

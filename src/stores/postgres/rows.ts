@@ -154,13 +154,18 @@ export class Writes {
   readonly #requests: List = [];
   readonly #sent: List = [];
   readonly #taken: List = [];
+  readonly #kept: List = [];
+  /** The receiver whose messages are discarded, and which of them. A transaction has at most one, as its last change. */
+  readonly #discarded: List = [];
 
   /** Adds one actor write to the transaction. Returns the actor's new state, or null if it no longer exists. */
   apply(change: ActorChange, index: number, before: PostgresActor | null): PostgresActor | null {
-    const { name, row, sent, taken, request } = change;
+    const { name, row, sent, taken, kept, discarded, request } = change;
     if (sent !== undefined)
       for (const [position, message] of sent.entries()) this.#send(message, index, position);
     if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
+    if (kept !== undefined) for (const id of kept) this.#kept.push(toText(id));
+    if (discarded !== undefined) this.#discarded.push(toText(name), discarded);
     if (request !== undefined) {
       const { clientId, number } = request.idempotencyKey;
       const outcome = trimOutcome(outcomeOf(change), 0);
@@ -220,8 +225,9 @@ export class Writes {
     for (const { type, summary, count, value, status, version } of this.#counts.values())
       if (count !== 0)
         counts.push(type, summary, shard, count, toText(value), toText(status), toText(version));
-    return [rows, deleted, counts, this.#steps, this.#garbage, this.#requests, this.#sent, this.#taken].map(
-      (list) => (list.length === 0 ? null : list.join(SEPARATOR)),
+    const messages = [this.#sent, this.#taken, this.#kept, this.#discarded];
+    return [rows, deleted, counts, this.#steps, this.#garbage, this.#requests, ...messages].map((list) =>
+      list.length === 0 ? null : list.join(SEPARATOR),
     );
   }
 
@@ -314,7 +320,9 @@ export class Writes {
     this.#requests.push(key, series, number, index, hash, outcome);
   }
 
-  #send(message: OutboxMessage, index: number, position: number): void {
-    this.#sent.push(toText(message.id), partitionOf(message.to), index, position, JSON.stringify(message));
+  #send({ isUndelivered, ...message }: OutboxMessage, index: number, position: number): void {
+    const { id, to, event } = message;
+    this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
+    this.#sent.push(event.length, isUndelivered === true, JSON.stringify(message));
   }
 }

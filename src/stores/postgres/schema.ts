@@ -59,8 +59,6 @@ create table store (
   -- Identifies the copy of the tables in which the present sessions began. Restoring a dump makes a new copy.
   copy_id text,
   skipped int8range[] not null default '{}',
-  -- How many sessions have begun.
-  joins bigint not null default 0,
   restore_id text not null default '',
   -- The number of loaded parts; -1 after an abort.
   restore_parts int not null default -1,
@@ -77,7 +75,7 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
-  -- The JSON of a Code of deploy.ts.
+  -- The JSON of a Code of code.ts.
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
@@ -169,18 +167,24 @@ create table requests (
 );
 create index on requests (time);
 
--- Messages between actors. The receiver's owner marks each message that it has fetched with its epoch.
+-- Messages between actors. The receiver's owner marks each message that it has counted with its epoch. characters is
+-- the length of the event. A dead letter is_undelivered.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
   index bigint not null,
   epoch bigint not null default 0,
   place int not null,
+  characters int not null,
   partition smallint not null,
+  is_undelivered boolean not null default false,
   id text collate "C" primary key,
+  receiver text collate "C" not null,
   message text not null
 );
-create index on outbox (partition, epoch desc, position, index, place);
+-- These indexes are partial for the same reason as those of actor_rows.
+create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
+create index on outbox (receiver, is_undelivered, position, index, place) where receiver is not null;
 `;
 
 const SESSIONS = `
@@ -200,11 +204,9 @@ end $$;
 
 create function topology() returns json ${READS} as $$ begin
   return (select json_build_object(
-    'version', version, 'cluster', cluster, 'joins', joins,
+    'version', version, 'cluster', cluster,
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
-    'departed', (select coalesce(json_agg(json_build_array(code::json, extract(epoch from now() - ended_at))), '[]') from (
-      select code, max(ended_at) ended_at from sessions where ended_at > now() - interval '10 minutes' group by code) s),
     'sessions', (select coalesce(json_agg(json_build_object(
         'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
       from sessions where ended_at is null),
@@ -263,8 +265,7 @@ begin
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
       floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
-  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy(), joins = joins + 1
-    where is_one;
+  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
   insert into sessions (session, process, worker, address, code, expires_at, last_index) values (
     own, own_process, own_worker, own_address, own_code, clock_timestamp() + lease_ms * interval '1 ms',
     coalesce(first_index, highest_index()));
@@ -303,7 +304,18 @@ end $$;
 `;
 
 /** The names of the row-list parameters of the SQL function `write`. `Writes.lists` in rows.ts builds their values. */
-const LISTS = ['new_rows', 'deleted', 'counts', 'new_steps', 'old_steps', 'new_requests', 'sent', 'taken'];
+const LISTS = [
+  'new_rows',
+  'deleted',
+  'counts',
+  'new_steps',
+  'old_steps',
+  'new_requests',
+  'sent',
+  'taken',
+  'kept',
+  'discarded',
+];
 const LIST_ARGUMENTS = LISTS.map((list) => `${list} text`).join(', ');
 
 /**
@@ -363,10 +375,20 @@ begin
     insert into requests (key, series, number, index, hash, outcome)
     ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?")} on conflict do nothing;
   end if;
+  if kept is not null then
+    fields := ${split('kept')};
+    update outbox set is_undelivered = true where id = any(fields);
+  end if;
+  -- This comes before the new messages, because the owner has not counted those yet.
+  if discarded is not null then
+    fields := ${split('discarded')};
+    delete from outbox where receiver = fields[1] and is_undelivered;
+    if fields[2] = 'all' then delete from outbox where receiver = fields[1]; end if;
+  end if;
   if sent is not null then
     fields := ${split('sent')};
-    insert into outbox (position, id, partition, index, place, message)
-    ${selectRows('batch_position, ?, ?::smallint, ?::bigint, ?::int, ?')};
+    insert into outbox (position, id, receiver, partition, index, place, characters, is_undelivered, message)
+    ${selectRows('batch_position, ?, ?, ?::smallint, ?::bigint, ?::int, ?::int, ?::boolean, ?')};
   end if;
   if taken is not null then
     fields := ${split('taken')};
@@ -436,25 +458,65 @@ create function highest_numbers(keys text[]) returns table (highest bigint) ${RE
     from unnest(keys) with ordinality k (key, place) order by place;
 end $$;
 
--- Marks the messages that the owner has fetched with its epoch, and returns the next ones. Each owner marks the oldest
--- messages of a partition first, so a higher epoch means an older message. No partition starves. An owner that does not
--- yet know the code of all workers gets no messages, because it could drop an event that only newer code takes.
-create function fetch_messages(
-  held smallint[], epochs bigint[], known text[], known_epochs bigint[], known_joins bigint, most int
-) returns table (id text, partition smallint, message text) ${WRITES} as $$
+-- Marks the messages that the owner has counted with its epoch.
+create function mark_messages(known text[], known_epochs bigint[]) returns void ${WRITES} as $$
 declare
   marks jsonb := jsonb_object(known, known_epochs::text[]);
-  bytes int := 0;
 begin
   update outbox o set epoch = (marks ->> o.id)::bigint where o.id = any(known) and o.epoch < (marks ->> o.id)::bigint;
-  for id, partition, message in
+end $$;
+
+-- Returns messages that the owner has not counted, without their events. Each owner marks the oldest messages of a
+-- partition first, so a higher epoch means an older message. No partition starves. Unlike a cursor, the marks cannot
+-- skip a transaction that commits late.
+create function find_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
+returns table (id text, receiver text, characters int, is_undelivered boolean) ${WRITES} as $$ begin
+  perform mark_messages(known, known_epochs);
+  return query
     select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
-      select o.id, o.partition, o.message from outbox o where o.partition = h.partition and o.epoch < h.epoch
+      select o.id, o.receiver, o.characters, o.is_undelivered from outbox o
+      where o.partition = h.partition and o.epoch < h.epoch
       order by o.epoch desc, o.position, o.index, o.place limit most) o
-    where known_joins = (select joins from store where is_one) limit most
+    limit most;
+end $$;
+
+-- The oldest messages of a receiver after the one with the id after_id: at most most, up to the one that reaches the
+-- length most_characters. With own_epoch, only those that have this mark.
+create function oldest_messages(
+  name text, undelivered boolean, after_id text, own_epoch bigint, most int, most_characters int
+) returns setof text ${READS} as $$
+declare
+  previous record;
+  found_one record;
+  total int := 0;
+begin
+  select o.position, o.index, o.place into previous from outbox o where o.id = after_id;
+  for found_one in
+    select o.message, o.characters from outbox o
+    where o.receiver = name and o.is_undelivered = undelivered and o.epoch + 0 = coalesce(own_epoch, o.epoch)
+      and (o.position, o.index, o.place) > (coalesce(previous.position, -1), coalesce(previous.index, 0), coalesce(previous.place, 0))
+    order by o.position, o.index, o.place limit most
   loop
+    return next found_one.message;
+    total := total + found_one.characters;
+    exit when total >= most_characters;
+  end loop;
+end $$;
+
+-- For each query: its messages as a JSON list. It stops early when the lists get too large.
+create function read_messages(
+  known text[], known_epochs bigint[], names text[], undelivered boolean[], after_ids text[], epochs bigint[],
+  limits int[], lengths int[]
+) returns table (messages text) ${WRITES} as $$
+declare
+  bytes int := 0;
+begin
+  perform mark_messages(known, known_epochs);
+  for i in 1 .. cardinality(names) loop
+    messages := '[' || array_to_string(array(
+      select oldest_messages(names[i], undelivered[i], after_ids[i], epochs[i], limits[i], lengths[i])), ',') || ']';
     return next;
-    bytes := bytes + octet_length(message);
+    bytes := bytes + octet_length(messages);
     exit when bytes >= ${PART_BYTES};
   end loop;
 end $$;
@@ -535,18 +597,26 @@ create function positions(names text[], homes smallint[]) returns table (place b
     from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition) where is_serving();
 end $$;
 
-create function read_actors(names text[], homes smallint[])
-returns table ("position" bigint, index bigint, since_ms bigint, view text, details text) ${READS} as $$
+-- undelivered is the number of the actor's dead letters, and oldest has the first of them as a JSON list.
+create function read_actors(names text[], homes smallint[], most int, most_characters int) returns table (
+  "position" bigint, index bigint, since_ms bigint, view text, details text, undelivered bigint, oldest text
+) ${READS} as $$
 declare
   bytes int := 0;
+  own text;
 begin
-  for "position", index, since_ms, view, details in
-    select p.position, a.index, a.since_ms, a.view, a.details
+  for own, "position", index, since_ms, view, details, undelivered in
+    select names[p.place], p.position, a.index, a.since_ms, a.view, a.details,
+      (select count(*) from outbox o where o.receiver = names[p.place] and o.is_undelivered)
     from positions(names, homes) p
     left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
   loop
+    oldest := '[]';
+    if undelivered > 0 then
+      oldest := '[' || array_to_string(array(select oldest_messages(own, true, null, null, most, most_characters)), ',') || ']';
+    end if;
     return next;
-    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0);
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0) + octet_length(oldest);
     exit when bytes >= ${PART_BYTES};
   end loop;
 end $$;
@@ -622,7 +692,7 @@ create view history as
 
 create view waiting_events as
   select sent ->> 'to' as receiver, row_number() over (partition by sent ->> 'to' order by position, index, place) as place,
-    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event
+    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event, is_undelivered as undelivered
   from outbox, as_jsonb(message) sent;
 `;
 

@@ -1,5 +1,11 @@
 import { LRUCache } from 'lru-cache';
-import { type ActorChange, bytesOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
+import {
+  type ActorChange,
+  bytesOf,
+  type MailboxCounts,
+  type MessageQuery,
+  type OutboxMessage,
+} from '../../../machines/durable/changes.ts';
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
 import type { IdempotencyKey, Outcome } from '../../../machines/operations.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
@@ -19,7 +25,6 @@ import {
   toText,
   Writes,
 } from './rows.ts';
-import { mayBeCut } from './schema.ts';
 import type { Session } from './session.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
@@ -57,6 +62,15 @@ type Load = {
   readonly entry: Entry;
   readonly idempotencyKey: IdempotencyKey | null;
   done(loaded: Loaded): void;
+};
+
+type MessageRead = MessageQuery & { done(messages: readonly OutboxMessage[]): void };
+/** A row returned by the SQL function `find_messages`. */
+type FoundMessage = {
+  readonly id: string;
+  readonly receiver: string;
+  readonly characters: number;
+  readonly is_undelivered: boolean;
 };
 
 /**
@@ -122,9 +136,10 @@ export class PostgresStore implements ActorStore {
   #tail: Promise<void> = Promise.resolve();
   #timers = new DueTimers<readonly [dueMs: number, name: string]>();
   #onScan: Parameters<ActorStore['scan']>[0] = () => {};
-  /** The outbox messages returned by the latest fetch. The next fetch marks them as fetched in the database. */
-  #unmarked: readonly { readonly id: string; readonly epoch: number }[] = [];
+  /** The outbox messages that the latest fetch has counted. The next fetch or read marks them in the database. */
+  readonly #unmarked: { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
+  readonly #messageReads: MessageRead[] = [];
   /** The clients whose highest request number has yet to be loaded from the database, by client id. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
   /**
@@ -132,12 +147,6 @@ export class PostgresStore implements ActorStore {
    * garbage collection writes these values to the database and clears the map.
    */
   readonly ackedBelow = new Map<string, number>();
-  /**
-   * The database's counter of joined workers, as read by the last lease renewal. If the counter is higher now, a new
-   * worker has joined. This worker could then drop an event that only the new worker's machines handle. So outbox
-   * fetches return nothing until the next renewal has reported the new worker's machine versions.
-   */
-  knownJoins = 0;
 
   constructor(session: Session, host: StoreHost) {
     this.#session = session;
@@ -239,11 +248,17 @@ export class PostgresStore implements ActorStore {
       batch.changes.push(change);
       batch.callbacks.push(done);
       batch.bytes += bytesOf(change);
+      // A discard ends its batch, so that it cannot remove a dead letter that a later change keeps.
+      if (change.discarded !== undefined) batch.bytes = Number.POSITIVE_INFINITY;
     }
   }
 
   scan(done: Parameters<ActorStore['scan']>[0]): void {
     this.#onScan = done;
+  }
+
+  readMessages(query: MessageQuery, done: MessageRead['done']): void {
+    if (this.#messageReads.push({ ...query, done }) === 1) this.#serialize(() => this.#readMessages());
   }
 
   dueTimers(nowMs: number, limit: number, done: Parameters<ActorStore['dueTimers']>[2]): void {
@@ -280,38 +295,60 @@ export class PostgresStore implements ActorStore {
     });
   }
 
-  /**
-   * Fetches new outbox messages addressed to this store's partitions, and passes them to the callback given to `scan`.
-   */
+  /** Counts the new outbox messages for this store's partitions, and reports them to the callback given to `scan`. */
   fetchMessages(): void {
     if (this.#isFetchDue) return;
     this.#isFetchDue = true;
     this.#serialize(async () => {
       this.#isFetchDue = false;
-      const [held, known] = [this.#held, this.#unmarked];
-      const rows = await this.#rows<{ id: string; partition: number; message: string }>('fetch_messages', [
+      const held = this.#held;
+      const rows = await this.#rows<FoundMessage>('find_messages', [
         held.map(({ number }) => number),
         held.map(({ epoch }) => epoch),
-        known.map(({ id }) => id),
-        known.map(({ epoch }) => epoch),
-        this.knownJoins,
+        ...this.#takeMarks(),
         MAX_FETCHED,
       ]);
-      // Discard the messages of any partition that began draining, or was released or reacquired, while the query ran.
-      const kept = rows.flatMap(({ id, partition, message }) => {
-        const home = this.#partitions.get(partition);
-        return home !== undefined && !home.isDraining && held.includes(home)
-          ? { id, epoch: home.epoch, message }
-          : [];
-      });
-      this.#unmarked = kept;
-      if (kept.length > 0)
-        this.#onScan(
-          [],
-          kept.map(({ message }) => JSON.parse(message) as OutboxMessage),
-        );
-      if (rows.length === MAX_FETCHED || mayBeCut(rows.map(({ message }) => message))) this.fetchMessages();
+      const arrivals: MailboxCounts[] = [];
+      for (const { id, receiver, characters, is_undelivered: isUndelivered } of rows) {
+        const to = fromText(receiver);
+        const home = this.#partitions.get(partitionOf(to));
+        // Skip a partition that began draining, or was released or reacquired, while the query ran.
+        if (home === undefined || home.isDraining || !held.includes(home)) continue;
+        this.#unmarked.push({ id, epoch: home.epoch });
+        if (isUndelivered) arrivals.push({ to, waiting: 0, characters: 0, undelivered: 1 });
+        else arrivals.push({ to, waiting: 1, characters, undelivered: 0 });
+      }
+      if (arrivals.length > 0) this.#onScan([], arrivals);
+      if (rows.length === MAX_FETCHED) this.fetchMessages();
     });
+  }
+
+  /** Answers the queued reads of messages with one query. Reads that do not fit into its result are queued again. */
+  async #readMessages(): Promise<void> {
+    const reads = this.#messageReads.splice(0);
+    const rows = await this.#rows<{ messages: string }>('read_messages', [
+      ...this.#takeMarks(),
+      reads.map(({ to }) => toText(to)),
+      reads.map(({ isUndelivered }) => isUndelivered),
+      reads.map(({ after }) => after && toText(after)),
+      reads.map(({ to }) => this.#partitions.get(partitionOf(to))?.epoch ?? -1),
+      reads.map(({ limit }) => limit),
+      reads.map(({ characters }) => characters),
+    ]);
+    for (const [position, read] of reads.entries()) {
+      const row = rows[position];
+      if (row === undefined) this.readMessages(read, read.done);
+      else {
+        const messages: readonly OutboxMessage[] = JSON.parse(row.messages);
+        read.done(read.isUndelivered ? messages.map((one) => ({ ...one, isUndelivered: true })) : messages);
+      }
+    }
+  }
+
+  /** The arguments of the SQL function `mark_messages`. */
+  #takeMarks(): readonly [ids: string[], epochs: number[]] {
+    const marks = this.#unmarked.splice(0);
+    return [marks.map(({ id }) => id), marks.map(({ epoch }) => epoch)];
   }
 
   /**

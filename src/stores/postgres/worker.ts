@@ -14,8 +14,8 @@ import type { Logger } from '../../host/log.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
+import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure } from './database.ts';
-import { type Codes, RollingDeploy } from './deploy.ts';
 import { encodeClientId, PARTITIONS } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
@@ -24,7 +24,7 @@ import { PostgresStore } from './store.ts';
  * The cluster state as recorded in the database: the sessions of all workers, oldest first, and the session that owns
  * each partition.
  */
-export type Topology = Codes & {
+export type Topology = {
   readonly version: number;
   readonly cluster: string;
   /**
@@ -32,8 +32,8 @@ export type Topology = Codes & {
    * commits in these ranges.
    */
   readonly skipped: readonly (readonly [first: number, end: number])[];
-  /** The total number of worker sessions that have ever joined the cluster. */
-  readonly joins: number;
+  /** The distinct sets of machines that the live workers run. */
+  readonly codes: readonly Code[];
   readonly sessions: readonly {
     readonly session: string;
     /** The unique name of the worker's process. Other workers connect to it at `address`. */
@@ -116,7 +116,7 @@ export class Worker {
   readonly counts = { lostSessions: 0, rollbacks: 0 };
   /** Emits the duration of each commit, in milliseconds. */
   readonly commitTimes = new Subject<number>();
-  readonly deploy: RollingDeploy;
+  readonly #code: Code;
   readonly #options: WorkerOptions;
   readonly #chart = new ChartActor('ownership', stepper);
   readonly #timers = new NamedTimers();
@@ -131,13 +131,14 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
+  #codes: readonly Code[] = [];
   #skipped: Topology['skipped'] = [];
   /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
   #reportedIndex = 0;
 
   constructor(options: WorkerOptions) {
     this.#options = options;
-    this.deploy = new RollingDeploy(options.types);
+    this.#code = describeCode(options.types);
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }
@@ -158,6 +159,9 @@ export class Worker {
   get isStopping(): boolean {
     return this.#chart.snapshot.context.isStopping;
   }
+
+  /** @see OwnerHost.hasOtherCode */
+  readonly hasOtherCode = (type: string): boolean => differsIn(type, this.#code, this.#codes);
 
   /** Reports whether this worker currently owns the named actor and accepts requests for it. */
   holds(name: string): boolean {
@@ -225,7 +229,7 @@ export class Worker {
       process,
       id,
       address,
-      JSON.stringify(this.deploy.code),
+      JSON.stringify(this.#code),
       leaseMs,
       this.#known.session,
       this.#known.index,
@@ -296,7 +300,7 @@ export class Worker {
       ...this.#options,
       timers: session.timers,
       wallMs,
-      deploy: this.deploy,
+      hasOtherCode: this.hasOtherCode,
       observer: () => null,
       wake: () => this.#wake(),
     };
@@ -335,8 +339,7 @@ export class Worker {
       this.#tell({ type: 'stop' });
     }
     this.#skipped = topology.skipped;
-    if (this.deploy.follow(topology)) owner.retryMessages();
-    store.knownJoins = topology.joins;
+    this.#codes = topology.codes;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
     this.events.next({ type: 'topology', topology });
     // If this worker has no partitions, ask the other workers to rebalance. This is rate-limited: the request makes

@@ -1,5 +1,5 @@
 import { Subject } from 'rxjs';
-import { type ActorChange, type ActorRow, bytesOf } from '../../../machines/durable/changes.ts';
+import { type ActorChange, type ActorRow, bytesOf, countMessage } from '../../../machines/durable/changes.ts';
 import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
   decodeIdempotencyKey,
@@ -13,7 +13,13 @@ import type { Result } from '../../../machines/requests/events.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { Backlog, OwnerHost } from '../../actors/ports.ts';
-import { ABSENT, buildReadOutcome, showActor } from '../../actors/reads.ts';
+import {
+  ABSENT,
+  buildReadOutcome,
+  SHOWN_UNDELIVERED,
+  showActor,
+  withUndelivered,
+} from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
 import { showAsStored } from '../../actors/step.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
@@ -185,9 +191,17 @@ export class RaftActors implements ActorHooks {
   ): Outcome | null {
     const name = nameOf(actor, id);
     const stored = this.#replica.state.tables.get(name);
-    if (stored === null) return ABSENT;
+    if (stored === null) return this.#addUndelivered(name, ABSENT);
     const shown = show(name, stored.row);
-    return shown && buildReadOutcome(shown, stored, this.#host.wallMs());
+    return shown && this.#addUndelivered(name, buildReadOutcome(shown, stored, this.#host.wallMs()));
+  }
+
+  #addUndelivered(to: string, outcome: Outcome): Outcome {
+    const { outbox } = this.#replica.state.tables;
+    const { undelivered } = outbox.countsOf(to);
+    if (undelivered === 0) return outcome;
+    const oldest = outbox.read({ to, isUndelivered: true, after: null, ...SHOWN_UNDELIVERED });
+    return withUndelivered(outcome, oldest, undelivered);
   }
 
   #readStepLog({ from, to, nowMs }: StepLogOperation): StepLogPage {
@@ -251,6 +265,7 @@ export class RaftActors implements ActorHooks {
       return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step.view : '' }, hash };
     };
     const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
+    let onScan: Parameters<ActorStore['scan']>[0] = () => {};
     return {
       epochOf: () => epoch,
       load: (name, key, done) =>
@@ -262,10 +277,19 @@ export class RaftActors implements ActorHooks {
         const { unappended, callbacks } = this.#ownership as Ownership;
         for (const change of changes) {
           unappended.push(buildEntry(change, term));
-          callbacks.push(done);
+          const { sent } = change;
+          const announce = (index: number) => {
+            onScan([], (sent ?? []).map(countMessage));
+            done(index);
+          };
+          callbacks.push(sent === undefined ? done : announce);
         }
       },
-      scan: (done) => unlessDamaged(() => done(tables.toRecover(), tables.outbox())),
+      scan: (done) => {
+        onScan = done;
+        unlessDamaged(() => done(tables.toRecover(), tables.outbox.mailboxes()));
+      },
+      readMessages: (query, done) => unlessDamaged(() => done(tables.outbox.read(query))),
       dueTimers: (nowMs, limit, done) =>
         unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
       finished: (type, beforeMs, limit, done) =>

@@ -108,7 +108,7 @@ export class Replay {
 
   /** @throws Finding */
   apply({ index, change }: StepLogEntry): void {
-    const { name: actor, row, emitted, request, sent = [], taken = [], timeMs } = change;
+    const { name: actor, row, emitted, request, sent = [], taken = [], kept = [], timeMs } = change;
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];
     const before = known?.row ?? null;
@@ -132,7 +132,11 @@ export class Replay {
       this.requests.set(formatKey(request.idempotencyKey), { index, actor });
       this.counts[row === undefined ? 'refused' : 'events'] += 1;
     }
-    for (const id of taken) this.#outbox.delete(id);
+    for (const id of taken) this.#take(id, index, before !== null && emitted === undefined);
+    for (const id of kept) {
+      const message = this.#outbox.get(id);
+      if (message !== undefined) this.#outbox.set(id, { ...message, isUndelivered: true });
+    }
     for (const message of sent) this.#outbox.set(message.id, { ...message, sentMs: timeMs });
     if (row != null) this.#actors[actor] = observe(this.#scenario, actor, known, row, emitted ?? '[]');
     if (row != null && emitted !== undefined) {
@@ -171,8 +175,8 @@ export class Replay {
         expect(actor, sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
       }
     }
-    for (const { from, to, sentMs } of this.#outbox.values()) {
-      if (restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
+    for (const { from, to, sentMs, isUndelivered } of this.#outbox.values()) {
+      if (!isUndelivered && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
         expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
     }
     for (const { names, held } of this.#copies.values()) {
@@ -211,6 +215,15 @@ export class Replay {
     ].join('\n');
   }
 
+  /** A message may leave the outbox only with a step of its receiver, which the history shows. */
+  #take(id: string, index: number, lacksStep: boolean): void {
+    const message = this.#outbox.get(id);
+    this.#outbox.delete(id);
+    if (message === undefined || !lacksStep) return;
+    const text = `an event of ${message.from} for ${message.to} was dropped at index ${index}`;
+    throw new Finding('lost-message', message.to, text);
+  }
+
   /** A timer, an invocation or a message must be open when it causes a step. */
   #checkCause(actor: string, index: number, { type, key }: RecordedCause, before: ActorRow | null): void {
     const late = (anomaly: string, what: string) =>
@@ -228,7 +241,7 @@ export class Replay {
       if (message === undefined) throw late('delivered-twice', 'an event that was not in the outbox');
       for (const first of this.#outbox.values()) {
         if (first === message) break;
-        if (first.from === message.from && first.to === actor)
+        if (first.from === message.from && first.to === actor && !first.isUndelivered)
           throw late('reordered', `an event of ${message.from} before an earlier one`);
       }
       this.counts.messages += 1;

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { Fields } from '../inspect/page/context.tsx';
 import { useKeys } from '../inspect/page/playback-buttons.tsx';
-import type { Actor, Chart } from './answers.ts';
+import type { Actor, Chart, Undelivered } from './answers.ts';
 import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
 import { ageText, timeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
@@ -11,7 +11,7 @@ import { marked } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
-import { Work } from './work.tsx';
+import { UndeliveredEvents, Work } from './work.tsx';
 
 type ActorProps = { readonly chart: Chart; readonly id: string; readonly files: readonly string[] };
 /** The actor is null if it does not exist. */
@@ -19,15 +19,19 @@ type Loaded = {
   readonly actor: Actor | null;
   readonly steps: readonly ShownStep[];
   readonly problem?: string;
+  /** An actor that does not exist can have dead letters, too. */
+  readonly absent?: Undelivered;
 };
 
 async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
+  let absent: Undelivered = {};
   const actor = await request<Actor>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
-    if (error.status === 404) return null;
-    throw error;
+    if (error.status !== 404) throw error;
+    absent = error.body;
+    return null;
   });
   const known = before?.steps ?? [];
-  if (actor === null) return { actor, steps: [] };
+  if (actor === null) return { actor, steps: [], absent };
   if (actor.index === before?.actor?.index && before.problem === undefined) return { actor, steps: known };
   // A client may be allowed to see an actor, but not its history.
   return withLaterSteps(path, known, signal).then(
@@ -99,6 +103,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
           ) : null}
         </div>
         <div>
+          <UndeliveredEvents path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
             <Sheet title="Context" name="context" tools={when}>
               <Fields

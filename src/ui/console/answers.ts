@@ -21,6 +21,7 @@ export type Step = {
   readonly time: number;
   readonly cause: string;
   readonly from?: string;
+  readonly ignored?: true;
   readonly event: { readonly type: string; readonly [field: string]: Json };
   readonly value: StateValue;
   readonly context: Json;
@@ -30,7 +31,14 @@ export type Step = {
   readonly $types?: readonly (readonly Json[])[];
 };
 
+/** The dead letters of an actor. Both fields are left out without any. */
+export type Undelivered = {
+  readonly undelivered?: readonly { readonly from: string; readonly event: Step['event'] }[];
+  readonly undeliveredCount?: number;
+};
+
 export type Actor = Summary &
+  Undelivered &
   Pick<Step, 'index' | 'context' | 'output'> & {
     readonly takes: readonly string[];
     readonly timers: readonly PendingTimer[];

@@ -21,10 +21,12 @@ export const RICH = { headers: { accept: RICH_JSON } };
 export class Refused extends Error {
   /** 0 without an answer. */
   readonly status: number;
+  readonly body: object;
 
-  constructor(status: number, text: string) {
+  constructor(status: number, text: string, body: object = {}) {
     super(text);
     this.status = status;
+    this.body = body;
   }
 }
 
@@ -63,7 +65,11 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
   const body = await response.json().catch(() => null);
   if (response.ok && body !== null) return body;
-  throw new Refused(response.status, String(body?.text ?? `the node answers with status ${response.status}`));
+  throw new Refused(
+    response.status,
+    String(body?.text ?? `the node answers with status ${response.status}`),
+    body ?? {},
+  );
 }
 
 /** Sends a change. Its body may have the marks of `marked`. @param ifIndex only if this is still the latest step of the actor */

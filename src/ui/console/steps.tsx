@@ -116,8 +116,8 @@ export function Steps(props: StepsProps) {
 }
 
 /** Where the event of a step came from, unless a client has sent it. */
-function sourceText({ cause, from, event }: Step): string {
-  if (cause === 'message') return `from ${from}`;
+function sourceText({ cause, from, ignored, event }: Step): string {
+  if (cause === 'message') return ignored ? `from ${from}, ignored` : `from ${from}`;
   if (cause === 'fire') return 'fired early';
   if (cause === 'invocation')
     return /^xstate\.\w+\.actor\.(?!\d+\.)(.*)$/s.exec(event.type)?.[1] ?? 'invocation';

@@ -1,7 +1,7 @@
 import { counted } from '../../util/format.ts';
 import { Fields } from '../inspect/page/context.tsx';
 import { eventText } from '../inspect/page/labels.ts';
-import type { Actor } from './answers.ts';
+import type { Actor, Undelivered } from './answers.ts';
 import { change, useAction } from './api.ts';
 import { ageText, nowMs, spanText, timeText } from './clock.ts';
 import { fieldsOf } from './history.ts';
@@ -9,6 +9,52 @@ import { Problem, Sheet, statesText } from './parts.tsx';
 
 /** An actor can have 10,000 timers and children. */
 const MAX_SHOWN = 100;
+
+const MAX_LETTERS = 10;
+
+/** The events that are kept for an actor because its code does not know them. Shows nothing without any. */
+export function UndeliveredEvents({
+  path,
+  letters,
+}: {
+  readonly path: string;
+  readonly letters: Undelivered;
+}) {
+  const { undelivered = [], undeliveredCount: count = 0 } = letters;
+  const action = useAction();
+  if (count === 0) return null;
+  const shown = undelivered.slice(0, MAX_LETTERS);
+  const discard = () => {
+    if (confirm(`Discard ${counted(count, 'undelivered event')}? This cannot be undone.`))
+      void action.run(() => change('POST', `${path}/discard`, {}));
+  };
+  const tools = (
+    <>
+      <span class="quiet">{count > shown.length ? `the first ${shown.length} of ${count}` : count}</span>
+      <button type="button" class="danger" disabled={action.isBusy} onClick={discard}>
+        Discard
+      </button>
+    </>
+  );
+  return (
+    <div class="sheet work">
+      <Sheet title="Undelivered" name="undelivered" tools={tools}>
+        <Problem text={action.problem} />
+        <ul>
+          <li class="wrong">
+            This code does not know these events. They arrive when code that knows them runs.
+          </li>
+          {shown.map(({ from, event: { type, ...fields } }, place) => (
+            <li key={place}>
+              <b>{type}</b> <i>from {from}</i>
+              {Object.keys(fields).length > 0 ? <Fields fields={fields} changed={[]} /> : null}
+            </li>
+          ))}
+        </ul>
+      </Sheet>
+    </div>
+  );
+}
 
 /** The timers, the invocations and the child machines of an actor. */
 export function Work({ path, actor }: { readonly path: string; readonly actor: Actor }) {

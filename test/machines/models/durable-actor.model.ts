@@ -20,6 +20,7 @@ const CAUSES: readonly DurableActorEvent[] = [
       'resume',
       'replace',
       'fire',
+      'discard',
       'remove',
       'message',
       'timer',
@@ -38,7 +39,10 @@ const ENDS: readonly DurableActorEvent[] = [
 const model: Model<Machine> = {
   machine: durableActorMachine,
   inputs: [{ isExplicit: false }, { isExplicit: true }],
-  events: ({ value }) => (value === 'stepping' ? ENDS : CAUSES),
+  events({ value, context }) {
+    if (value !== 'stepping') return CAUSES;
+    return context.step?.cause === 'message' ? [...ENDS, { type: 'step.unknown' }] : ENDS;
+  },
   serialize: ({ value, context }) => JSON.stringify([value, context]),
 };
 
@@ -63,19 +67,21 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
         paused: type === 'resume' || type === 'replace',
         suspended:
           ['retry', 'resume', 'replace'].includes(type) || (event.type === 'recover' && event.isOutdated),
-        done: type === 'replace',
+        done: type === 'replace' || type === 'message',
       }[state];
       if (runs) [running, said[0]] = [type as CauseType, 'run'];
       else if (type === 'remove') [state, said[0]] = ['absent', 'erase'];
+      else if (type === 'discard') said.push('discard');
       else if (type === 'pause' && (state === 'active' || state === 'paused'))
         [state, said[0]] = ['paused', 'pause'];
       else if (isRequest) said.push('refuse');
-      else if (type === 'message' && state !== 'done') said.push('hold');
+      else if (type === 'message') said.push('hold');
     } else {
       running = null;
       const staysPaused = state === 'paused' && cause === 'replace';
       if (event.type === 'step.taken' && staysPaused && !event.isFinal) said.push('write', 'pause');
       else if (event.type === 'step.taken') [state, said[0]] = [event.isFinal ? 'done' : 'active', 'write'];
+      else if (type === 'step.unknown') said.push('keep');
       else if (isRequest) said.push('refuse');
       else if (type === 'step.failed' && state === 'active') [state, said[0]] = ['suspended', 'suspend'];
       if (cause === 'message' && (type === 'step.failed' || type === 'step.unreadable')) said.push('hold');
@@ -91,9 +97,9 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
-  // Five resting states for each input. A step begins with eight causes in active, two in paused, four in suspended, one
+  // Five resting states for each input. A step begins with eight causes in active, two in paused, four in suspended, two
   // in done, and three or one in absent.
-  worlds: [{ model, states: 2 * (5 + 8 + 2 + 4 + 1) + 3 + 1 }],
+  worlds: [{ model, states: 2 * (5 + 8 + 2 + 4 + 2) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
   equivalent: {

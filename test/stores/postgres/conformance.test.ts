@@ -5,6 +5,7 @@ import { hasPostgres } from '../../support/postgres.ts';
 const FILES = [
   'server/history-and-lists',
   'server/repairs',
+  'server/undelivered',
   'cli/actors',
   'server/authorization',
   'client/ref',

@@ -11,14 +11,15 @@ const CALLS = [
   "load_actors('{5,6}')",
   "load_requests('{5,6}', '{1,1}')",
   "highest_numbers('{5}')",
-  "fetch_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', 0, 5)",
-  "fetch_messages('{1}', '{2}', '{}', '{}', 0, 5)",
+  "find_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', 5)",
+  "find_messages('{1}', '{2}', '{}', '{}', 5)",
+  "read_messages('{}', '{}', '{1,2}', '{false,false}', '{null,6}', '{1,1}', '{5,5}', '{9,9}')",
   "due_timers('{1,2}', 2000, '', 1e9, 2)",
   "sweep('{7}', '{null}', '{2}', 5)",
-  "read_actors('{5}', '{1}')",
+  "read_actors('{1}', '{1}', 5, 9)",
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
-  "write(1, null, '9', null, null, null, null, null, '9')",
+  "write(1, null, '9', null, null, null, null, null, '9', '8', E'3\\x01,undelivered')",
 ];
 const MAX_PAGES = 60;
 
@@ -27,7 +28,7 @@ const fill = (first: number, last: number) =>
     "actor_rows select i, 0, 0, 1, 1, i, i % 4, false, name, 's', '{}', ''",
     "steps select i, 0, 0, name, '', '', ''",
     "requests select 1, 1, 1, now(), name, null, ''",
-    "outbox select i, i, 1, 0, i % 4, name, repeat('x', 400)",
+    "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400)",
   ]
     .map(
       (rows) =>

@@ -377,15 +377,12 @@ describe.skipIf(!hasPostgres)('a worker', () => {
             'select from $schema.load_actors(array(select name from $schema.actor_rows where name like $$big/%$$))',
           )
         ).length,
-        (
-          await sql(
-            `select from $schema.fetch_messages('{${partitionOf('register/a')}}', '{9}', '{}', '{}', (select joins from $schema.store), 9)`,
-          )
-        ).length,
+        (await sql("select from $schema.oldest_messages('register/a', false, null, null, 9, 4000000)"))
+          .length,
       ]).toEqual([3, 3]);
       const names = "'{big/0,big/1,big/2,big/3}', '{0,0,0,0}'";
-      for (const name of ['next_steps', 'read_actors'])
-        expect(await sql(`select from $schema.${name}(${names})`)).toHaveLength(3);
+      for (const call of [`next_steps(${names})`, `read_actors(${names}, 1, 1)`])
+        expect(await sql(`select from $schema.${call}`)).toHaveLength(3);
       const streamed = ids.map((id) => firstValueFrom(from(client.actor('big', id, { since: 0 }))));
       const read = ids.map((id) => client.actor('big', id).getSnapshot());
       for (const snapshot of await Promise.all([...streamed, ...read]))

@@ -1,0 +1,160 @@
+import type { BackupRecord } from '../../../machines/backup.ts';
+import type {
+  ActorChange,
+  MailboxCounts,
+  MessageQuery,
+  OutboxMessage,
+} from '../../../machines/durable/changes.ts';
+import type { Json } from '../../../machines/json.ts';
+import { timeField } from '../../protocol/stored-actors.ts';
+import { sortable } from './key-registers.ts';
+import type { StateItems } from './state-items.ts';
+
+/**
+ * The key layout for the messages between actors in the replicated state. `order` is the revision of the message's
+ * commit and its position in that commit. Each item is stored as `[revision, content]`.
+ *
+ * | item                         | content                                  |
+ * | ---------------------------- | ---------------------------------------- |
+ * | `outbox/id`                  | `[position in its commit, message]`      |
+ * | `waiting/receiver/order`     | the id of a message that waits           |
+ * | `undelivered/receiver/order` | the id of a dead letter                  |
+ * | `mailboxes/receiver/`        | `[receiver, waiting, characters, dead letters]` |
+ *
+ * The last three are indexes. They let the leader count, page and discard messages without reading their events.
+ */
+export const OUTBOX = 'outbox/';
+const WAITING = 'waiting/';
+const UNDELIVERED = 'undelivered/';
+const MAILBOXES = 'mailboxes/';
+export const OUTBOX_PREFIXES = [OUTBOX, WAITING, UNDELIVERED, MAILBOXES];
+
+type MessageItem = readonly [revision: number, readonly [position: number, OutboxMessage]];
+type IndexItem = readonly [number, id: string];
+type MailboxItem = readonly [
+  number,
+  readonly [to: string, waiting: number, characters: number, undelivered: number],
+];
+type MessageRecord = Extract<BackupRecord, { message: object }>;
+
+/** Stores the outbox in the replicated state. */
+export class OutboxTables {
+  readonly #items: StateItems;
+
+  constructor(items: StateItems) {
+    this.#items = items;
+  }
+
+  /** Applies the part of a committed change that concerns messages. */
+  apply({ name, sent = [], taken = [], kept = [], discarded }: ActorChange, revision: number): void {
+    for (const id of taken) this.#remove(id);
+    for (const id of kept) {
+      const item = this.#remove(id);
+      if (item === undefined) continue;
+      const [sentAt, [position, message]] = item;
+      this.#insert([sentAt, [position, { ...message, isUndelivered: true }]]);
+    }
+    if (discarded !== undefined) this.#discard(name, discarded);
+    for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);
+  }
+
+  /** Imports one record from a backup. */
+  load({ message, index, place }: MessageRecord): void {
+    this.#remove(message.id);
+    this.#insert([index, [place, message]]);
+  }
+
+  /** Returns the counts of all receivers that have messages. */
+  mailboxes(): readonly MailboxCounts[] {
+    return Array.from(this.#items.scan<MailboxItem>(MAILBOXES), ([, item]) => decodeCounts(item));
+  }
+
+  countsOf(to: string): MailboxCounts {
+    return decodeCounts(this.#items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
+  }
+
+  /** Returns the oldest messages of one receiver that fit the query. */
+  read({ to, isUndelivered, after, limit, characters }: MessageQuery): readonly OutboxMessage[] {
+    const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
+    const prefix = prefixOf(isUndelivered ? UNDELIVERED : WAITING, to);
+    const page = this.#items.page<IndexItem>(prefix, previous ? orderOf(previous) : null, limit);
+    const messages: OutboxMessage[] = [];
+    let size = 0;
+    for (const [, [, id]] of page) {
+      if (size >= characters) break;
+      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX + id) as MessageItem;
+      messages.push(message);
+      size += message.event.length;
+    }
+    return messages;
+  }
+
+  #insert(item: MessageItem): void {
+    const [, [, message]] = item;
+    this.#items.add(OUTBOX + message.id, item);
+    this.#items.add(indexName(item), [0, message.id]);
+    this.#count(message, 1);
+  }
+
+  #remove(id: string): MessageItem | undefined {
+    const item = this.#items.get<MessageItem>(OUTBOX + id);
+    if (item === undefined) return undefined;
+    this.#items.set(OUTBOX + id, undefined);
+    this.#items.set(indexName(item), undefined);
+    this.#count(item[1][1], -1);
+    return item;
+  }
+
+  #discard(to: string, which: NonNullable<ActorChange['discarded']>): void {
+    for (const index of which === 'all' ? [UNDELIVERED, WAITING] : [UNDELIVERED]) {
+      for (const [name, [, id]] of [...this.#items.scan<IndexItem>(prefixOf(index, to))]) {
+        this.#items.set(OUTBOX + id, undefined);
+        this.#items.set(name, undefined);
+      }
+    }
+    const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
+    this.#putCounts({ to, waiting, characters, undelivered: 0 });
+  }
+
+  #count({ to, event, isUndelivered }: OutboxMessage, by: 1 | -1): void {
+    const counts = { ...this.countsOf(to) };
+    if (isUndelivered) counts.undelivered += by;
+    else {
+      counts.waiting += by;
+      counts.characters += by * event.length;
+    }
+    this.#putCounts(counts);
+  }
+
+  #putCounts({ to, waiting, characters, undelivered }: MailboxCounts): void {
+    const name = prefixOf(MAILBOXES, to);
+    const exists = this.#items.get(name) !== undefined;
+    if (waiting + undelivered > 0)
+      this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, undelivered]]);
+    else if (exists) this.#items.set(name, undefined);
+  }
+}
+
+/** Converts an item under `OUTBOX` to its backup record. */
+export function toMessageRecord(item: Json): MessageRecord {
+  const [index, [place, message]] = item as MessageItem;
+  return { message, index, place };
+}
+
+/** The length comes first, because one name can begin with another and a slash. */
+function prefixOf(index: string, to: string): string {
+  return `${index}${to.length}/${sortable(to)}/`;
+}
+
+function orderOf([revision, [position]]: MessageItem): string {
+  return timeField(revision) + timeField(position);
+}
+
+function indexName(item: MessageItem): string {
+  const [, [, { to, isUndelivered }]] = item;
+  return prefixOf(isUndelivered ? UNDELIVERED : WAITING, to) + orderOf(item);
+}
+
+function decodeCounts([, [to, waiting, characters, undelivered]]: MailboxItem): MailboxCounts {
+  return { to, waiting, characters, undelivered };
+}
