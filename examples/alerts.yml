@@ -52,6 +52,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The database has lost confirmed commits. Some actors are in earlier states.
+      - alert: ActorumOldTransaction
+        expr: max by (job) (actorum_database_oldest_transaction_seconds) > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction has been open for {{ $value | humanizeDuration }}, and slows all events. The log of a worker names its session."
 
   - name: actorum-actors
     rules:

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os';
-import { firstValueFrom, Subject } from 'rxjs';
+import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
 import { ERROR } from '../../machines/operations.ts';
 import { ActorMonitor } from '../actors/actor-monitor.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
@@ -7,17 +7,18 @@ import { HttpError, unavailable } from '../actors/errors.ts';
 import { nameOf } from '../actors/record.ts';
 import { formatName } from '../actors/step.ts';
 import { openSandbox } from '../actors/user-code.ts';
-import { pause, sleep } from '../host/clock.ts';
+import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
 import { backupStore } from '../stores/postgres/backup.ts';
-import { Database } from '../stores/postgres/database.ts';
+import { Database, DatabaseAway } from '../stores/postgres/database.ts';
+import { OldTransactions } from '../stores/postgres/old-transactions.ts';
 import { asUnavailable, openReads } from '../stores/postgres/reads.ts';
 import { Router } from '../stores/postgres/router.ts';
 import { MAX_TYPE_BYTES, PARTITIONS, toText } from '../stores/postgres/rows.ts';
 import { StepStreams } from '../stores/postgres/streams.ts';
-import { Worker } from '../stores/postgres/worker.ts';
+import { type Topology, Worker } from '../stores/postgres/worker.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
@@ -31,9 +32,12 @@ import { logNotice, openInterface, type Serving } from './running-node.ts';
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;
 const READY_POLL_MS = 10;
+/** How often a worker that has started before its database tries it, and how often it repeats its warning. */
+const AWAY = { retryMs: 250, warnMs: 30_000 } as const;
 
 /**
- * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`).
+ * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`). If the database cannot be
+ * reached, the worker serves HTTP, and is unready until the database answers.
  * @param ownsProcess false if the worker is embedded in an application, in which case the worker does not intercept
  *   uncaught errors
  * @throws UsageError if the database or an address cannot be used
@@ -63,19 +67,9 @@ export async function serveOnPostgres(
   const closeAll = async () => {
     for (const close of opened.splice(0).reverse()) await close();
   };
-  const listening = new Subject<boolean>();
+  const address = new ReplaySubject<string | null>(1);
   try {
-    const { cluster, secret } = await database.prepare();
     const process = `${id}.${randomId()}`;
-    let router: Router | undefined;
-    const transport = await openTransport(options, secret, {
-      id: process,
-      cluster,
-      isMember: (name) => router?.isMember(name) === true,
-      onMessages: (lines, from) => router?.receive(lines, from),
-      onWarning: log.warn,
-      onInfo: log.debug,
-    });
     const [notices, monitor] = [new Subject<Notice>(), new ActorMonitor()];
     notices.subscribe((notice) => logNotice(log, notice));
     const notify = (notice: Notice) => notices.next(notice);
@@ -89,11 +83,9 @@ export async function serveOnPostgres(
           text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
         }),
     });
-    const address = postgres.advertise ?? resolveWildcardHost(transport.address);
     const worker = new Worker({
       id,
       process,
-      address,
       database,
       leaseMs,
       log,
@@ -102,33 +94,40 @@ export async function serveOnPostgres(
       maxPromises,
       monitor,
       notify,
-      isListening: firstValueFrom(listening),
+      address: firstValueFrom(address),
     });
-    router = new Router(process, worker, database, transport);
+    const router = new Router(process, worker, database);
+    const oldTransactions = new OldTransactions(database, log);
+    const connect = () => connectWorker(options, process, { database, worker, router }, log);
     const leave = async () => {
+      address.next(null);
       await worker.stop();
       if (router.topology.sessions.length > 1) await sleep(LINGER_MS);
     };
     opened.push(
       sandbox.close,
-      transport.close,
+      () => oldTransactions.close(),
+      () => router.transport?.close(),
       () => router.close(),
       () => worker.stop(),
     );
     const parts = {
       id,
-      cluster,
       database,
       worker,
       router,
-      transport,
+      oldTransactions,
       types,
       sandbox,
       notices,
       measurements: monitor.measurements,
     };
+    const first = await connect().catch((error) =>
+      error instanceof DatabaseAway ? error : Promise.reject(error),
+    );
     const server = await openInterface(options, createBackend(parts), log);
-    listening.next(true);
+    if (typeof first === 'string') address.next(first);
+    else void awaitDatabase(first, connect, worker, log).then((found) => address.next(found));
     // Cleanup runs in reverse order, so the worker leaves the cluster before its HTTP server closes. Requests that
     // arrive in between are forwarded to the workers that have taken over its actors.
     opened.push(server.close, leave);
@@ -150,10 +149,64 @@ export async function serveOnPostgres(
       },
     };
   } catch (error) {
-    listening.next(false);
+    address.next(null);
     await closeAll();
     throw error;
   }
+}
+
+/** Prepares the database, and listens for other workers. Returns the address at which they reach this one. */
+async function connectWorker(
+  options: ServeOptions,
+  process: string,
+  { database, worker, router }: Pick<Parts, 'database' | 'worker' | 'router'>,
+  log: Logger,
+): Promise<string> {
+  const { cluster, secret } = await database.prepare();
+  router.transport = await openTransport(options, secret, {
+    id: process,
+    cluster,
+    isMember: (name) => router.isMember(name),
+    onMessages: (lines, from) => router.receive(lines, from),
+    onWarning: log.warn,
+    onInfo: log.debug,
+  });
+  if (worker.isStopping) await router.transport.close();
+  return options.postgres?.advertise ?? resolveWildcardHost(router.transport.address);
+}
+
+/**
+ * Repeats `connect` while the database is away. Returns its result, or null if the worker stops before. Any other
+ * problem, such as a wrong password, makes the worker fail.
+ */
+async function awaitDatabase(
+  first: DatabaseAway,
+  connect: () => Promise<string>,
+  worker: Worker,
+  log: Logger,
+): Promise<string | null> {
+  let warnedMs = Number.NEGATIVE_INFINITY;
+  for (let problem: UsageError = first; !worker.isStopping; ) {
+    if (!(problem instanceof DatabaseAway)) {
+      worker.fail(`${problem.message}; ${problem.hint}`);
+      break;
+    }
+    worker.outageReason = problem.message;
+    if (monotonicMs() >= warnedMs + AWAY.warnMs) {
+      warnedMs = monotonicMs();
+      log.warn(
+        `${problem.message}; this worker waits for it, and is not ready. If that lasts, ${problem.hint}`,
+      );
+    }
+    await pause(AWAY.retryMs);
+    try {
+      if (!worker.isStopping) return await connect();
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      problem = error;
+    }
+  }
+  return null;
 }
 
 /**
@@ -187,21 +240,20 @@ function resolveWildcardHost(address: string): string {
   return formatHostAndPort({ host: own?.address ?? '127.0.0.1', port });
 }
 
-type Parts = Parameters<typeof openReads>[1] &
+type Parts = Parameters<typeof openReads>[2] &
   Pick<Parameters<typeof addActorMetrics>[1], 'notices' | 'measurements'> & {
     readonly id: string;
-    readonly cluster: string;
     readonly database: Database;
     readonly worker: Worker;
     readonly router: Router;
-    readonly transport: Awaited<ReturnType<typeof openTcp>>;
+    readonly oldTransactions: OldTransactions;
   };
 
 function createBackend(parts: Parts): OpenBackend {
-  const { cluster, database, worker, router, transport, types } = parts;
+  const { database, worker, router, oldTransactions, types } = parts;
   return ({ timers, keepAliveMs }) => {
-    const reads = openReads(database, { ...parts, hasOtherCode: worker.hasOtherCode });
-    const streams = new StepStreams(database, timers, keepAliveMs);
+    const reads = openReads(database, worker.read, { ...parts, hasOtherCode: worker.hasOtherCode });
+    const streams = new StepStreams(database, worker, timers, keepAliveMs);
     worker.events.subscribe((event) => {
       if (event.type === 'committed' && streams.size > 0)
         for (const { name } of event.changes) streams.wake(name);
@@ -228,14 +280,14 @@ function createBackend(parts: Parts): OpenBackend {
       addRoutes(routes) {
         addActorRoutes(routes);
         addWorkerRoutes(routes, parts);
-        addBackupRoutes(routes, backupStore(database, cluster));
+        addBackupRoutes(routes, backupStore(database, worker));
       },
       addMetrics(registry) {
         const { gauge, counter, latencies } = createMetricHelpers(registry);
         const counts = async (type: string) =>
           worker.hasLease ? (await reads.counts(type, {}, null)).groups : null;
         addActorMetrics(registry, { ...parts, counts, backlog: () => worker.owner?.backlog ?? null });
-        addPeerMetrics(registry, () => transport.peers());
+        addPeerMetrics(registry, () => router.transport?.peers() ?? []);
         gauge('healthy', '0 if the node has failed', () => (worker.failure === null ? 1 : 0));
         gauge('open_requests', 'Requests of clients that have no answer yet', () => router.openRequests);
         gauge('watchers', 'Clients that watch changes', () => streams.size);
@@ -253,6 +305,11 @@ function createBackend(parts: Parts): OpenBackend {
           'How often the database has lost commits that it had confirmed',
           () => worker.counts.rollbacks,
         );
+        gauge(
+          'database_oldest_transaction_seconds',
+          'Age of the oldest open transaction that holds vacuum back',
+          () => oldTransactions.ageMs / 1000,
+        );
         latencies('database_commit_duration_seconds', 'Time of a group commit', worker.commitTimes);
       },
       closeStreams: () => streams.close(),
@@ -260,7 +317,7 @@ function createBackend(parts: Parts): OpenBackend {
   };
 }
 
-function addWorkerRoutes(routes: RouteContext, { id, worker, router }: Parts): void {
+function addWorkerRoutes(routes: RouteContext, { id, database, worker }: Parts): void {
   const everybody = { GET: null } as const;
   const health = () => {
     if (worker.failure !== null) throw unavailable(worker.failure);
@@ -273,7 +330,10 @@ function addWorkerRoutes(routes: RouteContext, { id, worker, router }: Parts): v
     return health();
   };
   const members = async () => {
-    const { sessions, owners } = await router.refresh().catch(asUnavailable);
+    const [row] = await database
+      .rows<{ topology: Topology }>('topology', [], worker.read)
+      .catch(asUnavailable);
+    const { sessions = [], owners = [] } = row?.topology ?? {};
     const workers = sessions.map(({ session, worker: name, address }) => ({
       id: name,
       address,

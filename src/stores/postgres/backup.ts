@@ -4,7 +4,7 @@ import { encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
 import { encodeClientRecords } from '../../protocol/idempotency.ts';
-import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import {
   type ActorColumns,
@@ -16,6 +16,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
+import type { Worker } from './worker.ts';
 
 /**
  * The number of rows to fetch at a time during a backup. Rows larger than `LARGE_BYTES` use the `large` page size,
@@ -30,17 +31,19 @@ const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
  * Implements backup and restore for PostgreSQL. The format is the same as the Raft store's, so actors can be migrated
  * between the two stores.
  */
-export function backupStore(database: Database, cluster: string): BackupStore {
+export function backupStore(database: Database, worker: Pick<Worker, 'requireLease'>): BackupStore {
   return {
-    backup: (send) =>
-      database
+    async backup(send) {
+      const session = await worker.requireLease();
+      await database
         .transaction('repeatable read, read only', IDLE_MS.backup, async (query) => {
-          const [row] = await query<{ index: number }>(
-            'select $schema.highest_index() as index where $schema.is_serving()',
-          );
-          await send({ cluster, index: row?.index ?? 0 }, readPages(query));
+          type Header = Parameters<typeof send>[0];
+          const text = 'select cluster, $schema.highest_index() as index from $schema.store';
+          const [header] = await underLease(query, session.id)<Header>(text);
+          await send(header as Header, readPages(query));
         })
-        .catch(asUnavailable),
+        .catch(asUnavailable);
+    },
     async restore(op) {
       const outcome = await database
         .transaction('read committed', IDLE_MS.restore, (query) => restore(query, op))

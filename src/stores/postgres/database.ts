@@ -5,6 +5,7 @@ import type { Logger } from '../../host/log.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { PostgresPool } from './pool.ts';
+import { queryReadCommitted } from './read-committed.ts';
 import { MIGRATIONS } from './schema.ts';
 import { enforce } from './security.ts';
 import { parseUrl } from './url.ts';
@@ -31,11 +32,23 @@ export class DatabaseFailure extends Error {
   }
 }
 
+/** The error of `Database.prepare` if the server cannot be reached, or is starting. A later attempt may succeed. */
+export class DatabaseAway extends UsageError {}
+
 /**
  * Runs a SQL statement, after replacing `$schema` with the schema name.
  * @throws DatabaseFailure
  */
 export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
+
+/** Returns a `Query` whose statements fail unless the server that runs them has granted the lease of `session`. */
+export function underLease(query: Query, session: string): Query {
+  return (text, values = []) =>
+    query(`select * from (${text}) found where $schema.is_serving($${values.length + 1})`, [
+      ...values,
+      session,
+    ]);
+}
 
 export type DatabaseOptions = {
   readonly store: string | PostgresPool;
@@ -65,6 +78,11 @@ const FALLBACK_MS = 10_000;
  * handshake, or rejected authentication.
  */
 const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
+/** Matches the codes of a server that is unreachable, starting, stopping or full. */
+const AWAY_CODE =
+  /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
+/** Matches what the driver and PgBouncer say about such a server. */
+const AWAY_TEXT = /^Connection terminated|timeout|server login has been failing|server conn crashed/;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
@@ -193,6 +211,7 @@ export class Database {
    * concurrently.
    * @returns the cluster name, and the shared secret that workers use to authenticate each other
    * @throws UsageError if the database is unusable; the error includes advice on how to fix it
+   * @throws DatabaseAway if the server may only be down for now
    */
   async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
     try {
@@ -207,6 +226,11 @@ export class Database {
       return names as NonNullable<typeof names>;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
+      if (AWAY_CODE.test(error.code) || AWAY_TEXT.test(error.message))
+        throw new DatabaseAway(
+          `cannot reach ${this.title}: ${error.message}`,
+          'check the host and the port, and that the server runs',
+        );
       const advice =
         ADVICE.find(([code]) => code.test(error.code || error.message))?.[1] ??
         'check the URL, and see docs/postgres.md';
@@ -246,7 +270,10 @@ export class Database {
     for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
   }
 
-  /** Checks out a connection from `pool`, discarding any that were last used before the latest `query` timeout. */
+  /**
+   * Checks out a connection from `pool`. Discards any that were last used before the latest `query` timeout, and any
+   * with an open transaction. An application's pool has those if its `query_timeout` has ended a waiting ROLLBACK.
+   */
   async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
     const { store, timeoutMs } = this.#options;
     for (;;) {
@@ -255,7 +282,9 @@ export class Database {
         : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
       const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
       this.#timeoutsAtUse.set(client, this.#timeouts);
-      if (!isStale) return client;
+      // Older versions of the driver lack this method.
+      const isInTransaction = /[TE]/.test(client.getTransactionStatus?.() ?? 'I');
+      if (!isStale && !isInTransaction) return client;
       client.release(true);
     }
   }
@@ -290,23 +319,40 @@ export class Database {
     });
     // Without an error listener, a connection that breaks between two statements would crash the process.
     client.on('error', ignore);
+    // If an operator cancels the wait for a synchronous standby, PostgreSQL reports success and only adds a warning.
+    let unconfirmed: Error | null = null;
+    const onNotice = ({
+      routine,
+      message,
+    }: {
+      routine?: string | undefined;
+      message?: string | undefined;
+    }) => {
+      if (routine === 'SyncRepWaitForLSN') unconfirmed = new Error(message);
+    };
+    client.on('notice', onNotice);
     const destroy = () => void (this.#busy.delete(destroy) && client.release(true));
     this.#busy.set(destroy, use);
     const query: Query = async (statement, values = []) => {
       const text = statement.replaceAll('$schema', `"${this.#options.schema}"`);
       const config = { text, values: values as unknown[], types: TYPES, query_timeout: timeoutMs };
       try {
-        return (await client.query(config)).rows;
+        const { rows } = await (use === 'transactions'
+          ? client.query(config)
+          : queryReadCommitted(client, config));
+        if (unconfirmed !== null) throw unconfirmed;
+        return rows;
       } catch (error) {
         throw new DatabaseFailure(error, true);
       }
     };
     try {
       const result = await run(query);
-      if (this.#busy.delete(destroy)) client.off('error', ignore).release();
+      if (this.#busy.delete(destroy)) client.off('error', ignore).off('notice', onNotice).release();
       return result;
     } finally {
-      // Destroy the connection unless it was released above. This also rolls back any open transaction.
+      // Destroy the connection unless it was released above. This also rolls back any open transaction. A ROLLBACK
+      // could time out behind a statement that still runs, and the pool would get the transaction back.
       destroy();
     }
   }

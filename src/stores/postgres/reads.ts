@@ -21,7 +21,7 @@ import {
 import { nameOf } from '../../actors/record.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
-import { type Database, DatabaseFailure } from './database.ts';
+import { type Database, DatabaseFailure, type Query } from './database.ts';
 import {
   type ActorColumns,
   decodeRowColumns,
@@ -58,16 +58,16 @@ export function asUnavailable(error: unknown): never {
 
 /**
  * Creates the read operations of the actor API. They query the database directly instead of asking the worker that owns
- * the actor. Writes are acknowledged only after they commit, so these reads are linearizable without a lease.
+ * the actor. Writes are acknowledged only after they commit, so these reads are linearizable while the lease holds.
+ * @param read see `Worker.read`
  */
-export function openReads(database: Database, host: ReadHost): Reads {
-  const query = <Row>(text: string, ...values: unknown[]) =>
-    database.read<Row>(text, values).catch(asUnavailable);
+export function openReads(database: Database, read: Query, host: ReadHost): Reads {
+  const query = <Row>(text: string, ...values: unknown[]) => read<Row>(text, values).catch(asUnavailable);
 
   async function readGroups(type: string, filter: ActorFilter): Promise<readonly Group[]> {
     const rows = await query<Group>(
       `select summary, value, status, version, sum(count) as count from $schema.summaries
-       where $schema.is_serving() and type = $1 group by summary, value, status, version having sum(count) > 0 order by summary`,
+       where type = $1 group by summary, value, status, version having sum(count) > 0 order by summary`,
       toText(nameOf(type, '')),
     );
     return rows
@@ -77,14 +77,12 @@ export function openReads(database: Database, host: ReadHost): Reads {
 
   return {
     hasElsewhere: inBatches(async (types: readonly string[]) => {
-      const [row] = await database
-        .rows<{ topology: Topology }>('topology', [], database.read)
-        .catch(asUnavailable);
+      const [row] = await database.rows<{ topology: Topology }>('topology', [], read).catch(asUnavailable);
       const known = new Set(row?.topology.codes.flat().map(([type]) => type));
       return types.map((type) => known.has(type));
     }),
 
-    read: openActorRead(database, host),
+    read: openActorRead(database, read, host),
 
     async history(type, id, { after, limit }) {
       type Row = {
@@ -100,7 +98,7 @@ export function openReads(database: Database, host: ReadHost): Reads {
            select *, ${earlier('octet_length(cause) + octet_length(view) + octet_length(emitted)', 'index')} as earlier
            from $schema.steps where name = a.name and index > $2 and index >= a.born and number >= a.first_step
            order by index limit $3) s on s.earlier <= ${PAGE_CHARACTERS}
-         where $schema.is_serving() and a.name = $1 order by s.index`,
+         where a.name = $1 order by s.index`,
         toText(nameOf(type, id)),
         after,
         limit,
@@ -130,7 +128,7 @@ export function openReads(database: Database, host: ReadHost): Reads {
              select a.* from unnest($1::text[]) g (summary), lateral (
                select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $2) a
              order by ${order} limit $2) page) sized
-         where $schema.is_serving() order by ${order}`,
+         order by ${order}`,
         groups.map(({ summary }) => summary),
         limit + 1,
         toText(prefix + afterId),
@@ -170,13 +168,13 @@ export function openReads(database: Database, host: ReadHost): Reads {
   };
 }
 
-function openActorRead(database: Database, host: ReadHost): Reads['read'] {
+function openActorRead(database: Database, read: Query, host: ReadHost): Reads['read'] {
   const find = inBatches((names: readonly string[]) =>
     database
       .rows<Found>(
         'read_actors',
         [names.map(toText), names.map(partitionOf), SHOWN_UNDELIVERED.limit, SHOWN_UNDELIVERED.characters],
-        database.read,
+        read,
       )
       .catch(asUnavailable),
   );

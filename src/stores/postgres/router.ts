@@ -62,12 +62,13 @@ const RESEND_MS = 1000;
  */
 export class Router {
   topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
+  /** The connections to the other workers. Null until the database has given the secret with which they authenticate. */
+  transport: TcpTransport | null = null;
   /** Emits the name of an actor when another worker has answered a request for it. */
   readonly forwarded = new Subject<string>();
   readonly #own: string;
   readonly #worker: Worker;
   readonly #database: Database;
-  readonly #transport: TcpTransport;
   readonly #timers = new NamedTimers();
   /** The pending client requests, keyed by request number, oldest first. */
   readonly #calls = new TransientMap<number, Call>();
@@ -82,11 +83,10 @@ export class Router {
   #isRefreshing = false;
 
   /** @param own the name of this process */
-  constructor(own: string, worker: Worker, database: Database, transport: TcpTransport) {
+  constructor(own: string, worker: Worker, database: Database) {
     this.#own = own;
     this.#worker = worker;
     this.#database = database;
-    this.#transport = transport;
     worker.events.subscribe((event) => this.#onWorker(event));
     this.#tick();
   }
@@ -123,15 +123,6 @@ export class Router {
       else if (message.type === 'outbox') this.#worker.fetchMessages();
       else if (message.type === 'rebalance') this.#worker.rebalance();
     }
-  }
-
-  /**
-   * Reloads the current partition owners from the database.
-   * @throws DatabaseFailure
-   */
-  async refresh(): Promise<Router['topology']> {
-    this.#follow(await this.#database.call<Topology>('topology'));
-    return this.topology;
   }
 
   /** Stops routing, and fails all pending requests. */
@@ -245,16 +236,18 @@ export class Router {
     const processes = new Map(sessions.map(({ session, process }) => [session, process]));
     this.#routes = owners.map((session) => processes.get(session ?? ''));
     const others = sessions.filter(({ process }) => process !== this.#own);
-    this.#transport.keep(Object.fromEntries(others.map(({ process, address }) => [process, address])));
+    this.transport?.keep(Object.fromEntries(others.map(({ process, address }) => [process, address])));
     this.#advance();
   }
 
   #tick(): void {
     this.#timers.set('tick', TICK_MS, () => this.#tick());
-    if (!this.#advance() || this.#isRefreshing) return;
+    if (!this.#advance() || this.#isRefreshing || this.transport === null) return;
     this.#isRefreshing = true;
     // Ignore a failed refresh. The next call to `#tick` retries it, and `Worker` already logs database outages.
-    this.refresh()
+    this.#database
+      .call<Topology>('topology')
+      .then((topology) => this.#follow(topology))
       .catch(() => {})
       .finally(() => {
         this.#isRefreshing = false;
@@ -268,7 +261,7 @@ export class Router {
   #advance(): boolean {
     const nowMs = monotonicMs();
     this.#connected = new Set(
-      this.#transport.peers().flatMap(({ id, isConnected }) => (isConnected ? id : [])),
+      this.transport?.peers().flatMap(({ id, isConnected }) => (isConnected ? id : [])),
     );
     this.#ackedBelow = this.#calls.keys().next().value ?? this.#latestNumber + 1;
     let isWaiting = false;
@@ -300,7 +293,7 @@ export class Router {
   }
 
   #send(to: string, message: Message): void {
-    this.#transport.send(to, JSON.stringify(message));
+    this.transport?.send(to, JSON.stringify(message));
   }
 }
 

@@ -29,6 +29,9 @@ const WRITES = `language plpgsql ${PLANNED}`;
 const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
+/** A lease needs the same confirmation as a commit, from the disk and from each synchronous standby. */
+const DURABLY = `if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;`;
+
 /**
  * The result size limit for SQL functions that return large rows. Such a function stops after this many bytes, so that
  * one call takes much less time than the lease duration.
@@ -75,17 +78,25 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
+  -- The version of actorum.
+  program text not null,
   -- The JSON of a Code of code.ts.
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
   ended_at timestamptz,
+  -- The length of the lease; null when it has surely ended. A worker reads under its lease even after its session.
+  lease interval,
+  -- The start time of the server that has granted the lease, and of a later one that is waiting for its end.
+  granted_by timestamptz not null default pg_postmaster_start_time(),
+  awaited_by timestamptz,
   -- The index of the session's latest commit. Each commit names the one before it.
   last_index bigint not null,
   full_mailboxes json not null default '[]'
 ) with (fillfactor = 30);
 create index on sessions (joined_at) where ended_at is null;
 create index on sessions (ended_at) where ended_at is not null;
+create index on sessions (joined_at) where lease is not null;
 
 create table partitions (
   partition smallint primary key,
@@ -197,6 +208,22 @@ create function end_sessions(ended text[]) returns void ${WRITES} as $$ begin
   update partitions set session = null where session = any(ended);
 end $$;
 
+create function end_leases(ended text[]) returns void ${WRITES} as $$ begin
+  if ended = '{}' then return; end if;
+  perform end_sessions(ended);
+  update sessions set lease = null where session = any(ended);
+end $$;
+
+-- Whether a lease of an earlier server may still hold. That server may be running, and a worker may read from it. The
+-- clocks of the two may differ, so this one waits for the whole length of each lease.
+create function awaits_leases() returns boolean ${WRITES} as $$ begin
+  update sessions set awaited_by = pg_postmaster_start_time(), expires_at = clock_timestamp() + lease
+    where lease is not null and pg_postmaster_start_time() not in (granted_by, coalesce(awaited_by, granted_by));
+  perform end_leases(array(
+    select session from sessions where lease is not null and awaited_by is not null and expires_at < clock_timestamp()));
+  return exists(select from sessions where lease is not null and awaited_by is not null);
+end $$;
+
 create function abort_restore() returns void ${WRITES} as $$ begin
   truncate actor_rows, summaries, steps, garbage, requests, outbox;
   update store set restore_time = null, restore_parts = -1 where is_one;
@@ -231,9 +258,9 @@ exception when others then return null;
 end $$;
 
 -- known_index is the latest commit that the database has confirmed to this process, in known_session. known_session is
--- null if the previous session made no commit.
+-- null if the previous session made no commit. If the worker must try again later, the result is the reason as a string.
 create function join_cluster(
-  own text, own_process text, own_worker text, own_address text, own_code text, lease_ms int,
+  own text, own_process text, own_worker text, own_address text, own_program text, own_code text, lease_ms int,
   known_session text, known_index bigint
 ) returns json ${WRITES} as $$
 declare
@@ -243,16 +270,19 @@ declare
   used bigint;
   clock bigint;
   first_index bigint;
+  restoring constant json := '"the cluster is restoring a backup"';
 begin
+  ${DURABLY}
   select * into state from store where is_one for update;
   -- pg_restore has not loaded this table yet.
-  if not found then return null; end if;
+  if not found then return restoring; end if;
   is_copy := coalesce(state.copy_id <> present_copy(), false);
   -- The clock in microseconds. It is capped at the year 2112, so that a wrong clock cannot lift the indexes above 2^53.
   clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
-  if state.restore_time > clock_timestamp() - interval '10 seconds' then return null; end if;
+  if state.restore_time > clock_timestamp() - interval '10 seconds' then return restoring; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
-  perform end_sessions(array(select session from sessions where ended_at is null and process = own_process));
+  perform end_leases(array(select session from sessions where lease is not null and process = own_process));
+  if awaits_leases() then return '"the database has a new server, which waits until the leases of the old one have ended"'; end if;
   has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
     else coalesce((select last_index from sessions where session = known_session), 0) end;
   if state.server <> present_server() or (has_lost and state.floor <= known_index) then
@@ -266,24 +296,21 @@ begin
       floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
   update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
-  insert into sessions (session, process, worker, address, code, expires_at, last_index) values (
-    own, own_process, own_worker, own_address, own_code, clock_timestamp() + lease_ms * interval '1 ms',
-    coalesce(first_index, highest_index()));
+  insert into sessions (session, process, worker, address, program, code, lease, expires_at, last_index) values (
+    own, own_process, own_worker, own_address, own_program, own_code, lease_ms * interval '1 ms',
+    clock_timestamp() + lease_ms * interval '1 ms', coalesce(first_index, highest_index()));
   return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', has_lost,
     'isCopy', is_copy, 'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
 end $$;
 
-create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json ${WRITES} as $$
-declare
-  expired text[];
-begin
+create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json ${WRITES} as $$ begin
+  ${DURABLY}
   update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes
     where session = own and ended_at is null and last_index >= known_index
       and present_server() = (select server from store where is_one);
   if not found then return null; end if;
-  expired := array(
-    select session from sessions where ended_at is null and expires_at < clock_timestamp() for update skip locked);
-  if expired <> '{}' then perform end_sessions(expired); end if;
+  perform end_leases(array(
+    select session from sessions where lease is not null and expires_at < clock_timestamp() for update skip locked));
   return topology();
 end $$;
 
@@ -404,9 +431,10 @@ create function commit_changes(
 declare
   stored bigint;
 begin
-  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  ${DURABLY}
   -- Lock the session, so that no other worker can take its partitions during this commit.
-  select last_index into stored from sessions where session = own and ended_at is null for no key update;
+  select last_index into stored from sessions
+    where session = own and ended_at is null and granted_by = pg_postmaster_start_time() for no key update;
   if stored is distinct from latest then
     if stored is distinct from previous or cardinality(touched) <> (
       select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
@@ -580,10 +608,13 @@ end $$;
 `;
 
 const QUERIES = `
--- Raises an error on a standby, and during a restore. Every read calls this within its own snapshot.
-create function is_serving() returns boolean ${READS} as $$ begin
+-- Raises an error unless this very server has granted the lease of the session, and no restore is under way. Every read
+-- calls this within its own snapshot, because one connection of a worker may lead to another server than the others.
+create function is_serving(own text) returns boolean ${READS} as $$ begin
   if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
   if (select restore_time from store where is_one) is not null then raise 'it is restoring a backup' using errcode = '55000'; end if;
+  perform from sessions where session = own and lease is not null and granted_by = pg_postmaster_start_time();
+  if not found then raise 'this worker has no lease on that server' using errcode = '55000'; end if;
   return true;
 end $$;
 
@@ -594,7 +625,7 @@ create function positions(names text[], homes smallint[]) returns table (place b
     select n.place, greatest((select floor from store where is_one), p.purged_index,
       (select last_index from sessions s where s.session = p.session),
       (select index from actor_rows a where a.name = n.name), (select max(index) from steps s where s.name = n.name))
-    from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition) where is_serving();
+    from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition);
 end $$;
 
 -- undelivered is the number of the actor's dead letters, and oldest has the first of them as a JSON list.
@@ -651,7 +682,7 @@ begin
       select s.*, sum(octet_length(s.view) + octet_length(s.emitted)) over (
         order by s.index rows between unbounded preceding and 1 preceding) earlier
       from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
-    where is_serving() and coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
+    where coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
   loop
     return next;
     bytes := bytes + octet_length(view) + octet_length(emitted);

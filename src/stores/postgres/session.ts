@@ -1,6 +1,6 @@
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
 import { monotonicMs, NamedTimers, pause } from '../../host/clock.ts';
-import { type Database, DatabaseFailure } from './database.ts';
+import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 
 export type SessionHost = {
   readonly database: Database;
@@ -24,6 +24,9 @@ const LONGEST_PAUSE_MS = 200;
 export class Session {
   readonly id: string;
   readonly database: Database;
+  /** `Database.query` and `Database.read`, for statements that must read from the server that has granted the lease. */
+  readonly query: Query;
+  readonly read: Query;
   /** Timers that are cleared when the session closes. */
   readonly timers = new NamedTimers();
   /** The index of the latest commit that the database has confirmed. */
@@ -37,17 +40,19 @@ export class Session {
   constructor(id: string, index: number, sentMs: number, host: SessionHost) {
     this.id = id;
     this.database = host.database;
+    this.query = underLease(host.database.query, id);
+    this.read = underLease(host.database.read, id);
     this.confirmedIndex = index;
     this.#host = host;
     this.#extend(sentMs);
   }
 
   /**
-   * Whether the lease is still valid. The worker starts timing the lease before the database does, so the lease always
-   * expires on the worker first.
+   * Whether the lease still holds, which it may after the session has closed. The worker starts timing the lease before
+   * the database does, so the lease always expires on the worker first.
    */
-  get isLive(): boolean {
-    return !this.isClosed && monotonicMs() < this.#leaseEndMs;
+  get leaseHolds(): boolean {
+    return monotonicMs() < this.#leaseEndMs;
   }
 
   /** Runs work that uses this session. The work stops silently when the session is closed. */

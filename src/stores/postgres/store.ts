@@ -290,7 +290,7 @@ export class PostgresStore implements ActorStore {
     ];
     this.#session.run(async () => {
       // Do not retry on failure, because the caller polls this method periodically.
-      const rows = await this.#session.attempt(() => this.#session.database.read<ActorColumns>(text, values));
+      const rows = await this.#session.attempt(() => this.#session.read<ActorColumns>(text, values));
       if (rows !== undefined) done(rows.map(({ name, index }) => ({ name: fromText(name), index })));
     });
   }
@@ -359,7 +359,7 @@ export class PostgresStore implements ActorStore {
     const text =
       'select name from $schema.actor_rows where needs_recovery and partition = any($1) order by name';
     const session = this.#session;
-    const rows = await session.attempt(() => session.database.read<{ name: string }>(text, [partitions]));
+    const rows = await session.attempt(() => session.read<{ name: string }>(text, [partitions]));
     const again = () => session.run(() => this.#findUnfinished(partitions));
     if (rows === undefined) return session.timers.set(`unfinished ${partitions}`, RETRY_MS, again);
     this.#onScan(
@@ -410,7 +410,7 @@ export class PostgresStore implements ActorStore {
   }
 
   #rows<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
-    return this.#session.retry(() => this.#session.database.rows<Row>(name, values));
+    return this.#session.retry(() => this.#session.database.rows<Row>(name, values, this.#session.query));
   }
 
   #serialize(work: () => Promise<void>): void {
@@ -531,7 +531,7 @@ export class PostgresStore implements ActorStore {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = 'select view from $schema.steps where name = $1 and index = $2';
     const [step] = await this.#session.retry(() =>
-      this.#session.database.query<{ view: string }>(text, [toText(name), index]),
+      this.#session.query<{ view: string }>(text, [toText(name), index]),
     );
     return { ...outcome, view: fromText(step?.view ?? '') };
   }

@@ -1,5 +1,5 @@
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
-import { changesGone, unavailable } from '../../actors/errors.ts';
+import { changesGone, HttpError, unavailable } from '../../actors/errors.ts';
 import { answerText, nameOf } from '../../actors/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
@@ -7,6 +7,7 @@ import { type Database, DatabaseFailure } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';
 import { mayBeCut } from './schema.ts';
+import type { Worker } from './worker.ts';
 
 type Stream = {
   readonly name: string;
@@ -37,6 +38,7 @@ const CHUNK = 500;
  */
 export class StepStreams {
   readonly #database: Database;
+  readonly #worker: Worker;
   readonly #timers: Timers;
   readonly #byName = new Map<string, Set<Stream>>();
   /** The names of the watched actors that may have new steps to read. */
@@ -50,8 +52,9 @@ export class StepStreams {
   #isClosed = false;
   size = 0;
 
-  constructor(database: Database, timers: Timers, keepAliveMs: number) {
+  constructor(database: Database, worker: Worker, timers: Timers, keepAliveMs: number) {
     this.#database = database;
+    this.#worker = worker;
     this.#timers = timers;
     this.#pollAfter(POLL_MS);
     this.#keepAliveAfter(keepAliveMs);
@@ -120,11 +123,11 @@ export class StepStreams {
   #pollAfter(delayMs: number): void {
     const poll = async () => {
       const beganMs = monotonicMs();
+      // Without a lease, the worker may be reading from a replaced server. Clients resume their streams elsewhere.
+      if (!this.#worker.mayRead) for (const stream of this.#all()) this.#end(stream);
       if (this.size > 0) {
         const text = 'select sum(last_index)::text as mark from $schema.sessions';
-        const [{ mark = this.#mark } = {}] = await this.#database
-          .read<{ mark: string }>(text)
-          .catch(orNothing);
+        const [{ mark = this.#mark } = {}] = await this.#worker.read<{ mark: string }>(text).catch(orNothing);
         if (mark !== this.#mark) for (const name of this.#byName.keys()) this.#due.add(name);
         this.#mark = mark;
         await this.#readDue();
@@ -163,7 +166,7 @@ export class StepStreams {
     const groups = [...alike.values()] as [Stream, ...Stream[]][];
     if (groups.length === 0) return;
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
-    const steps = await this.#database.rows<Step>('next_steps', values, this.#database.read);
+    const steps = await this.#database.rows<Step>('next_steps', values, this.#worker.read);
     // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
     // returned row, so that they are read first next time.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
@@ -211,14 +214,12 @@ export class StepStreams {
   #check(streams: readonly Pick<Stream, 'name' | 'index'>[]): Promise<Check[]> {
     const names = streams.map(({ name }) => name);
     const values = [names.map(toText), names.map(partitionOf), streams.map(({ index }) => index)];
-    return this.#database.rows<Check>('check_streams', values, this.#database.read);
+    return this.#database.rows<Check>('check_streams', values, this.#worker.read);
   }
 }
 
-/**
- * Converts a database error into an empty result, and rethrows other errors. `Worker` already logs database outages.
- */
+/** Converts a database error or a missing lease into an empty result. `Worker` already logs both. */
 function orNothing(error: unknown): never[] {
-  if (error instanceof DatabaseFailure) return [];
+  if (error instanceof DatabaseFailure || error instanceof HttpError) return [];
   throw error;
 }

@@ -6,16 +6,18 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../machines/durable/ownership.machine.ts';
+import { unavailable } from '../../actors/errors.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
+import { packageVersion } from '../../host/package.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
-import { type Database, DatabaseFailure } from './database.ts';
+import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { encodeClientId, PARTITIONS } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
@@ -49,13 +51,12 @@ export type Topology = {
 
 export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' | 'monitor' | 'notify'> & {
   /**
-   * Resolves to true once the HTTP port is bound, or to false if binding fails. The worker joins the cluster only after
-   * a successful bind.
+   * Resolves to the address at which other workers reach this one, once its ports are bound and the schema is prepared.
+   * The worker joins the cluster only then. Resolves to null if the worker stops before.
    */
-  readonly isListening: Promise<boolean>;
+  readonly address: Promise<string | null>;
   readonly id: string;
   readonly process: string;
-  readonly address: string;
   readonly database: Database;
   readonly leaseMs: number;
   readonly log: Logger;
@@ -97,6 +98,9 @@ const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** A database outage is logged as a warning only after SQL statements have been failing for this long. */
 const OUTAGE_MS = 500;
 
+/** How long a read waits for a lease while the database answers. A worker that has lost one joins again sooner. */
+const LEASE_WAIT = { totalMs: 2 * LONGEST_TICK_MS, pollMs: 10 } as const;
+
 const stepper = createStepper(ownershipMachine);
 
 /**
@@ -122,6 +126,11 @@ export class Worker {
   readonly #timers = new NamedTimers();
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
+  /**
+   * The session whose lease covers the reads of clients. It outlasts `#ownership`, so a worker that has handed over its
+   * partitions still answers while it shuts down. The next attempt to join gives the lease up.
+   */
+  #reader: Session | null = null;
   /**
    * The index of this worker's latest confirmed commit. The worker sends it when it rejoins, so that the database can
    * detect data loss. `session` is the id of the worker's previous session, or null if that session committed nothing.
@@ -149,8 +158,40 @@ export class Worker {
   }
 
   get hasLease(): boolean {
-    return this.#ownership?.session.isLive === true;
+    return this.#ownership?.session.leaseHolds === true;
   }
+
+  /** Whether a read of a client may begin now. */
+  get mayRead(): boolean {
+    return this.#reader?.leaseHolds === true;
+  }
+
+  /**
+   * Returns the session under which a read of a client may begin now. While its lease holds, no later server has
+   * acknowledged a write or answered a read. So the server that has granted the lease has the current state.
+   * @throws HttpError 503 if the worker has no lease
+   */
+  async requireLease(): Promise<Session> {
+    const endMs = monotonicMs() + LEASE_WAIT.totalMs;
+    while (!this.mayRead) {
+      if (this.#outage !== null || this.isStopping || monotonicMs() > endMs)
+        throw unavailable(this.outageReason ?? 'this worker has no lease');
+      await pause(LEASE_WAIT.pollMs);
+    }
+    return this.#reader as Session;
+  }
+
+  /**
+   * Runs a SELECT for a client. Its result is linearizable.
+   * @throws HttpError 503 if the worker has no lease, and DatabaseFailure
+   */
+  readonly read: Query = async (text, values) => {
+    const session = await this.requireLease();
+    // A join may overtake the statement, and end its lease. The next lease then covers a second attempt.
+    return session
+      .read<never>(text, values)
+      .catch((error) => (session === this.#reader ? Promise.reject(error) : this.read(text, values)));
+  };
 
   get partitions(): number {
     return this.#chart.snapshot.context.held.length;
@@ -193,6 +234,14 @@ export class Worker {
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
   }
 
+  /** Stops the worker for good. `reason` tells the operator what to do. */
+  fail(reason: string): void {
+    if (this.failure !== null) return;
+    this.failure = reason;
+    this.failures.next(reason);
+    this.#tell({ type: 'stop' });
+  }
+
   get #tickMs(): number {
     return Math.min(LONGEST_TICK_MS, this.#options.leaseMs / RENEWALS_PER_LEASE);
   }
@@ -221,24 +270,28 @@ export class Worker {
   }
 
   async #join(): Promise<void> {
-    const { id, process, address, database, leaseMs, log, isListening } = this.#options;
-    if (!(await isListening)) return this.#tell({ type: 'join.failed' });
+    const { id, process, database, leaseMs, log } = this.#options;
+    const address = await this.#options.address;
+    if (address === null) return this.#tell({ type: 'join.failed' });
+    this.#reader = null;
     const [own, sentMs] = [randomId(), monotonicMs()];
     const values = [
       own,
       process,
       id,
       address,
+      packageVersion(),
       JSON.stringify(this.#code),
       leaseMs,
       this.#known.session,
       this.#known.index,
     ];
-    const joined = await database.call<Joined | null>('join_cluster', ...values).then(
+    const joined = await database.call<Joined | string>('join_cluster', ...values).then(
       (answer) => {
         this.#onStatement(null);
-        if (answer === null) this.outageReason = 'the cluster is restoring a backup';
-        return answer;
+        if (typeof answer !== 'string') return answer;
+        this.outageReason = answer;
+        return null;
       },
       (error) => {
         if (!(error instanceof DatabaseFailure)) throw error;
@@ -260,6 +313,7 @@ export class Worker {
           'synchronous standby, actors may have lost their latest steps; see docs/postgres.md',
       );
     this.#ownership = this.#own(own, joined.index, sentMs);
+    this.#reader = this.#ownership.session;
     this.#sweepAfter(this.#ownership, SWEEP.idleMs);
     this.#tell({ type: 'joined' });
   }
@@ -333,11 +387,7 @@ export class Worker {
     );
     const { version, cluster, sessions, owners } = topology;
     const fault = database.checkCompatibility(version, cluster);
-    if (fault !== null && this.failure === null) {
-      this.failure = `${fault.message}; ${fault.hint}`;
-      this.failures.next(this.failure);
-      this.#tell({ type: 'stop' });
-    }
+    if (fault !== null) this.fail(`${fault.message}; ${fault.hint}`);
     this.#skipped = topology.skipped;
     this.#codes = topology.codes;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));

@@ -108,7 +108,16 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
         .failure,
     ).toBeNull();
     // The simulator has no PostgreSQL, so these steps come from the model checker.
-    const workers = { nodes: 2, partitions: 2, writes: 0, timeouts: 0, stops: 1, duplicates: 0 };
+    const workers = {
+      nodes: 2,
+      partitions: 2,
+      writes: 0,
+      reads: 0,
+      promotions: 0,
+      timeouts: 0,
+      stops: 1,
+      duplicates: 0,
+    };
     expect(check(ownershipModel(workers) as unknown as Model).verdict).toBe('holds');
   });
 

@@ -26,11 +26,12 @@ const sorted = (numbers: readonly number[]) => numbers.toSorted((a, b) => a - b)
 class Workers {
   readonly urls: readonly string[];
   output = '';
-  readonly #store: string;
+  /** The database of each worker. */
+  readonly #stores: readonly string[];
   readonly #processes: ChildProcess[] = [];
 
-  constructor(store: string, ports: readonly number[]) {
-    this.#store = store;
+  constructor(stores: readonly string[], ports: readonly number[]) {
+    this.#stores = stores;
     this.urls = ports.map((port) => `http://127.0.0.1:${port}`);
     onTestFinished(() => {
       for (const child of this.#processes) child.kill('SIGKILL');
@@ -44,7 +45,7 @@ class Workers {
       '--http',
       new URL(this.urls[position] as string).host,
       '--store',
-      this.#store,
+      this.#stores[position] as string,
     ];
     const limits = ['--lease-ms', String(LEASE_MS), '--step-timeout-ms', String(LEASE_MS / 2)];
     const child = spawn(process.execPath, [
@@ -211,12 +212,14 @@ it.runIf(SOAK && hasPostgres)(
     const primary = await PostgresServer.start();
     const standby = await primary.copy();
     const proxy = await DatabaseProxy.start(primary.port);
+    // The first worker has a way of its own to the database, so it can stay with the old primary.
+    const detour = await DatabaseProxy.start(Number(new URL(proxy.url).port));
     onTestFinished(() => {
-      for (const part of [proxy, primary, standby]) part.end();
+      for (const part of [detour, proxy, primary, standby]) part.end();
     });
     await primary.sql("alter system set synchronous_standby_names = '*'");
     await primary.sql('select pg_reload_conf()');
-    const workers = new Workers(proxy.url, await freePorts(3));
+    const workers = new Workers([detour.url, proxy.url, proxy.url], await freePorts(3));
     for (const position of range(3)) workers.run(position);
     await workers.share(0, 1, 2);
     const client = connect(workers.urls, { deadlineMs: 100_000 });
@@ -258,9 +261,17 @@ it.runIf(SOAK && hasPostgres)(
       await primary.run();
     }
     await load.progress();
-    await primary.crash();
+    // The old primary runs on after the promotion, and one worker still reaches it. Clients read at every worker.
+    detour.target = primary.port;
+    detour.cut();
+    await load.progress();
     await standby.promote();
     proxy.target = standby.port;
+    proxy.cut();
+    await workers.share(1, 2);
+    await load.progress(100);
+    detour.target = standby.port;
+    await primary.crash();
     await load.progress();
     await workers.share(0, 1, 2);
 

@@ -38,9 +38,14 @@ export class DatabaseProxy {
     for (const socket of this.#sockets) socket.removeAllListeners('data').removeAllListeners('close');
   }
 
+  /** Breaks the open connections. */
+  cut(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
   end(): void {
     this.#server.close();
-    for (const socket of this.#sockets) socket.destroy();
+    this.cut();
   }
 
   #serve(client: Socket): void {

@@ -66,7 +66,8 @@ it.each([
   const events = new Subject<WorkerEvent>();
   const peers = () => ['a', 'b'].map((id) => ({ id, isConnected: true }));
   const transport = { send() {}, keep() {}, peers };
-  const router = new Router('own', { events, owner: null } as never, null as never, transport as never);
+  const router = new Router('own', { events, owner: null } as never, null as never);
+  router.transport = transport as never;
   onTestFinished(() => router.close());
   const answer = router.request({ type: 'create', actor: 'new', id: '1' });
   for (const session of ['a', 'b'].slice(0, copies)) {
@@ -389,7 +390,8 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         expect(snapshot?.context.text).toHaveLength(1_500_000);
       const database = connected(store, storeSchema);
       const lengths: number[] = [];
-      await backupStore(database, '').backup(async (_header, pages) => {
+      const [session] = await sql('select session as id from $schema.sessions where ended_at is null');
+      await backupStore(database, { requireLease: async () => session }).backup(async (_header, pages) => {
         for await (const page of pages) lengths.push(page.join().length);
       });
       expect([lengths.reduce((a, b) => a + b) > 12 * 1_500_000, Math.max(...lengths) < 4_000_000]).toEqual([
@@ -523,7 +525,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     await server.sql(`set local search_path = ${storeSchema};
-      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '[]', 600000, null, 0); select acquire('dead', 256)`);
+      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '', '[]', 600000, null, 0); select acquire('dead', 256)`);
     const calls = vi.spyOn(Database.prototype, 'call');
     onTestFinished(() => calls.mockRestore());
     const beganMs = performance.now();

@@ -23,10 +23,6 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     const as = (password: string) => server.urlOf(`${storeSchema}:${password}`);
     for (const [options, text] of [
       [{ store: as('s3cret') }, /password authentication failed.*check the user and the password/],
-      [
-        { store: 'postgres://me:s3cret@127.0.0.1:1/shop' },
-        /database shop at 127.0.0.1:1: .*ECONNREFUSED.*that the server runs/,
-      ],
       [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is no URL/],
       [{ store: 'postgres://me:1/s3cret@host/shop' }, /store: it is no URL/],
       [{ store: `${store}?sslmode=require` }, /does not support SSL.*sslmode=prefer/],
@@ -238,7 +234,8 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
     const server = await PostgresServer.start();
     const log = captured();
-    const first = await worker({ store: server.url });
+    // The promoted standby waits for the end of this lease.
+    const first = await worker({ store: server.url, leaseMs: 2000 });
     const kept = await first.send('register', 'a', write('kept'));
     const standby = await server.copy();
     onTestFinished(() => {

@@ -198,17 +198,33 @@ export const PLANTED: readonly PlantedBug[] = [
     name: 'the database commits for a worker whose lease has ended',
     model: () =>
       ownershipModel(
-        { nodes: 2, partitions: 1, writes: 2, timeouts: 1, stops: 0, duplicates: 0 },
+        { nodes: 2, partitions: 1, writes: 2, reads: 0, promotions: 0, timeouts: 1, stops: 0, duplicates: 0 },
         { isFenced: false },
       ) as unknown as Model,
     property: /overwrites/,
     steps: 17,
   },
+  ...(
+    [
+      ['a worker without a lease reads from a replaced primary', 'readsNeedLease', 11],
+      ['a worker reads from a replaced primary under the lease of the new one', 'checksServer', 11],
+      ['a promoted standby does not wait for the leases of the old primary', 'awaitsLeases', 13],
+    ] as const
+  ).map(([name, safeguard, steps]) => ({
+    name,
+    model: () =>
+      ownershipModel(
+        { nodes: 2, partitions: 1, writes: 1, reads: 1, promotions: 1, timeouts: 0, stops: 0, duplicates: 0 },
+        { [safeguard]: false },
+      ) as unknown as Model,
+    property: /no read is older/,
+    steps,
+  })),
   {
     name: 'a worker releases a partition, and goes on running it',
     model: () =>
       ownershipModel(
-        { nodes: 2, partitions: 2, writes: 0, timeouts: 0, stops: 0, duplicates: 0 },
+        { nodes: 2, partitions: 2, writes: 0, reads: 0, promotions: 0, timeouts: 0, stops: 0, duplicates: 0 },
         {
           machine: ownershipMachine.provide({
             actions: { forgetSurplus: assign({}) },

@@ -91,15 +91,22 @@ export const PROTOCOLS: readonly Protocol[] = [
   ),
   protocol(
     'ownership',
-    'workers on PostgreSQL: leases, the fence, and how they share the partitions',
+    'workers on PostgreSQL: leases, reads, the fence, and how they share the partitions',
     {
       nodes: { least: 1, usual: 2, most: 4, help: 'workers' },
       partitions: { least: 1, usual: 2, most: 4, help: 'partitions of the actors' },
       writes: { usual: 2, most: 9, help: 'steps of actors' },
+      reads: { usual: 0, most: 9, help: 'reads of clients' },
+      promotions: {
+        usual: 0,
+        most: 2,
+        help: 'promotions of a synchronous standby, while the old primary runs on',
+      },
       timeouts: { usual: 1, most: 9, help: 'leases that end, in the database or only for their worker' },
       stops: { usual: 0, most: 4, help: 'workers that stop on purpose' },
       duplicates: { usual: 0, most: 9, help: 'statements that arrive a second time, and late' },
     },
     ownershipModel as never,
+    [{ partitions: 1, writes: 1, reads: 2, promotions: 1, timeouts: 0 }],
   ),
 ];

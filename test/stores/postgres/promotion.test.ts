@@ -1,0 +1,67 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { underLease } from '../../../src/stores/postgres/database.ts';
+import { hasPostgres, PostgresServer } from '../../support/postgres.ts';
+import { connected, PATIENT, worker, write } from './workers.ts';
+
+const STREAM = { headers: { accept: 'text/event-stream' } };
+const WATCH = { method: 'POST', body: JSON.stringify({ actors: [{ type: 'register', id: 'a' }] }) };
+/** Each kind of read. */
+const READS: readonly (readonly [path: string, init?: RequestInit])[] = [
+  ['/actors/register/a'],
+  ['/actors/register/a', { headers: { 'actorum-index': '0' } }],
+  ['/actors/register/missing'],
+  ['/actors/register/a/history'],
+  ['/actors/register/a?status=active'],
+  ['/actors/register/a?since=0', STREAM],
+  ['/actors', WATCH],
+  ['/actors/register'],
+  ['/actors/register?count=true'],
+  ['/backup'],
+  ['/members'],
+];
+
+it.runIf(hasPostgres)('reads nothing from an old primary once the promoted standby serves', async () => {
+  const primary = await PostgresServer.start();
+  const standby = await primary.copy();
+  onTestFinished(() => {
+    for (const server of [primary, standby]) server.end();
+  });
+  await primary.sql("alter system set synchronous_standby_names = '*'");
+  await primary.sql('select pg_reload_conf()');
+  const synchronous = () => primary.sql("select from pg_stat_replication where sync_state = 'sync'");
+  await expect.poll(synchronous, PATIENT).toHaveLength(1);
+  // A lease must wait for the standby even if the user's commits need not.
+  await primary.sql('alter user app set synchronous_commit = off');
+  const old = await worker({ store: primary.url, leaseMs: 2000 });
+  const askAll = () =>
+    Promise.all(
+      READS.map(async ([path, init]) => {
+        const answer = await fetch(old.url + path, init);
+        await answer.body?.cancel();
+        return answer.status;
+      }),
+    );
+  await old.send('register', 'a', write('old'));
+  expect(await askAll()).toEqual(READS.map(([path]) => (path.endsWith('missing') ? 404 : 200)));
+  const stream = await fetch(`${old.url}/actors/register/a`, STREAM);
+  const wait = fetch(`${old.url}/actors/register/a?wait=1m`);
+
+  await standby.promote();
+  // PostgreSQL reports success for a commit whose wait for the standby is cancelled. That must renew no lease.
+  const cancel = "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'";
+  const cancelling = setInterval(() => primary.sql(cancel).catch(() => {}), 100);
+  onTestFinished(() => clearInterval(cancelling));
+  const next = await worker({ store: standby.url });
+  await next.send('register', 'a', write('new'));
+
+  expect(await askAll()).toEqual(READS.map(() => 503));
+  expect((await wait).status).toBe(503);
+  expect(await stream.text()).not.toContain('data:');
+
+  // A pool may still have connections to the old primary when its worker has joined on the new one.
+  const [{ session }] = await standby.sql('select session from actorum.sessions where ended_at is null');
+  const readFrom = ({ url }: PostgresServer) =>
+    underLease(connected(url, 'actorum').read, session)('select name from $schema.actor_rows');
+  expect(await readFrom(standby)).toEqual([{ name: 'register/a' }]);
+  await expect(readFrom(primary)).rejects.toThrow('no lease on that server');
+});
