@@ -75,7 +75,7 @@ export type ActorOperation = Change &
   } & (
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'migrate' | 'remove' }
     /** `timer` is the key of a timer; without it, the next one fires. */
     | { readonly type: 'fire'; readonly timer?: string }
     /** `state` is `{ value, context }`; one of them may be left out. */
@@ -211,6 +211,7 @@ const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
   'retry',
   'pause',
   'resume',
+  'migrate',
   'replace',
   'fire',
   'discard',

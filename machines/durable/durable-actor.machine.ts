@@ -18,6 +18,8 @@ export type CauseType =
   | 'fire'
   | 'discard'
   | 'remove'
+  /** An operator or a new owner stores the actor as the present code reads it. */
+  | 'migrate'
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
   /** A timer is due, or an invocation has sent an event or has ended. */
@@ -48,6 +50,8 @@ export type DurableActorEvent =
   /** An operator discards the dead letters. */
   | { readonly type: 'discard' }
   | { readonly type: 'remove' }
+  /** Stores the actor under the present code, without an event. */
+  | { readonly type: 'migrate' }
   | { readonly type: 'message' }
   | { readonly type: 'timer' }
   | { readonly type: 'invocation' }
@@ -89,7 +93,15 @@ const { update, effects, guard } = chartActions<DurableActorContext, DurableActo
 const begin = (from: Resting) =>
   update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
 const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
-const REQUESTS: readonly (CauseType | undefined)[] = ['create', 'send', 'retry', 'resume', 'replace', 'fire'];
+const REQUESTS: readonly (CauseType | undefined)[] = [
+  'create',
+  'send',
+  'retry',
+  'resume',
+  'replace',
+  'fire',
+  'migrate',
+];
 
 export const durableActorMachine = setup({
   types: {
@@ -123,7 +135,7 @@ export const durableActorMachine = setup({
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
     /** No client waits for this step of an active actor, so a refusal would lose its cause. */
     hasNoClient: guard(({ step }) => step?.from === 'active' && !REQUESTS.includes(step.cause)),
-    staysPaused: guard(({ step }) => step?.from === 'paused' && step.cause === 'replace'),
+    staysPaused: guard(({ step }) => step?.from === 'paused' && step.cause !== 'resume'),
     wasPaused: cameFrom('paused'),
     wasDone: cameFrom('done'),
     wasAbsent: cameFrom('absent'),
@@ -143,6 +155,7 @@ export const durableActorMachine = setup({
     replace: { actions: 'refuse' },
     fire: { actions: 'refuse' },
     discard: { actions: 'discard' },
+    migrate: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
   },
   states: {
@@ -169,6 +182,7 @@ export const durableActorMachine = setup({
         resume: { target: 'stepping', actions: 'beginStep' },
         replace: { target: 'stepping', actions: 'beginStep' },
         fire: { target: 'stepping', actions: 'beginStep' },
+        migrate: { target: 'stepping', actions: 'beginStep' },
       },
     },
     paused: {
@@ -177,6 +191,7 @@ export const durableActorMachine = setup({
         pause: { actions: 'pause' },
         resume: { target: 'stepping', actions: 'beginPausedStep' },
         replace: { target: 'stepping', actions: 'beginPausedStep' },
+        migrate: { target: 'stepping', actions: 'beginPausedStep' },
         message: { actions: 'hold' },
       },
     },
@@ -234,6 +249,7 @@ export const durableActorMachine = setup({
       on: {
         replace: { target: 'stepping', actions: 'beginDoneStep' },
         message: { target: 'stepping', actions: 'beginDoneStep' },
+        migrate: { target: 'stepping', actions: 'beginDoneStep' },
       },
     },
   },

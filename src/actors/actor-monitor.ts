@@ -40,8 +40,8 @@ export class ActorMonitor implements Monitor {
 
   readonly step: Monitor['step'] = (name, cause, run) => {
     // Do not measure recovery steps. After a failover, every actor with unfinished work gets one such step, and few of
-    // these steps run the machine.
-    if (cause.type === 'recover') return run(undefined);
+    // these steps run the machine. The same holds for the migration pass.
+    if (cause.type === 'recover' || 'onlyToStart' in cause) return run(undefined);
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent));
     this.#step = { type, beganMs: monotonicMs(), span };

@@ -3,7 +3,9 @@ import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import { checkXStateVersion } from '../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
+import { hash } from '../util/hash.ts';
 import { UsageError } from '../util/usage.ts';
+import { describeSpawns, describeState } from './declarations.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
 import { buildChain, type Chain, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, nameOf, parseDetails, splitName } from './record.ts';
@@ -13,6 +15,7 @@ import { Codec, type StoredClass } from './values.ts';
 import {
   findInvokedLogic,
   INLINE_INVOKE,
+  INLINE_SPAWN,
   listSpawnedLogics,
   machineOf,
   resolveNodes,
@@ -105,6 +108,11 @@ export class ActorTypes {
   readonly authorize: unknown;
   /** The paths of the modules that export the machines, where known. */
   readonly files: readonly string[];
+  /**
+   * A hash of all that decides how a stored actor is loaded: the versions, states, declarations and names of all
+   * machines. An actor that was stored under the same fingerprint needs no migration and no matching.
+   */
+  readonly fingerprint: number;
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
@@ -130,6 +138,7 @@ export class ActorTypes {
         checkInitialStates(part);
       }
     }
+    this.fingerprint = hash(0, JSON.stringify(this.#listKnownMachines().map((one) => this.#describe(one))));
   }
 
   get all(): readonly ActorType[] {
@@ -215,19 +224,33 @@ export class ActorTypes {
    * logic passed to `spawnChild`.
    */
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
-    const roots = this.all.map(({ machine }) => machine);
-    const loaded = roots.flatMap(
-      (root) => (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [],
-    );
-    const known = [...new Set([...roots.flatMap((root) => listMachines(root)), ...loaded])];
+    const known = this.#listKnownMachines();
     const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
     return new Map([
       ...this.all.map(({ name, machine }) => [`${INLINE}type ${name}`, machine] as const),
       ...unique.map((machine) => [`${INLINE}machine ${machine.id}`, machine] as const),
-      ...listSpawnedLogics(parent).map(
-        ([location, logic]) => [`${INLINE}action ${location}`, logic] as const,
-      ),
+      ...listSpawnedLogics(parent).map(([location, logic]) => [INLINE_SPAWN + location, logic] as const),
     ]);
+  }
+
+  #listKnownMachines(): readonly AnyStateMachine[] {
+    const roots = this.all.map(({ machine }) => machine);
+    const loaded = roots.flatMap(
+      (root) => (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [],
+    );
+    return [...new Set([...roots.flatMap((root) => listMachines(root)), ...loaded])];
+  }
+
+  #describe(machine: AnyStateMachine): unknown {
+    const { id, root, implementations, config } = machine;
+    return {
+      id,
+      version: this.all.find((type) => type.machine === machine)?.version ?? machine.version,
+      states: listStates(root).map((node) => [node.id, node.path, node.type, describeState(node)]),
+      spawns: describeSpawns(machine),
+      actors: Object.entries(implementations.actors).map(([name, logic]) => [name, machineOf(logic)?.id]),
+      classes: Object.keys((config.meta as DurableMeta | undefined)?.classes ?? {}),
+    };
   }
 }
 

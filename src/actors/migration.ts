@@ -1,11 +1,26 @@
-import type { AnyStateMachine, AnyStateNode, MachineContext, StateValue } from 'xstate';
+import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { UsageError } from '../util/usage.ts';
-import type { ChildRecord, TimerRecord } from './record.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 
-type Migrated = { readonly value: unknown; readonly context: unknown };
+type Migrated = {
+  readonly value: unknown;
+  readonly context: unknown;
+  /**
+   * Decides how running timers and invocations go on, by the ids that a read of the actor lists. Each gets the event of
+   * an `after`, the explicit `id` of an `invoke`, or null to stop it. Ids that the actor does not have are ignored.
+   */
+  readonly running?: { readonly [id: string]: string | null };
+  /** The events of `after`s and the ids of `invoke`s to start now, if their states are active and they do not run. */
+  readonly start?: readonly string[];
+};
+
+/** The result of a chain of migrations. `settled` combines their `running`. */
+export type Migration = Pick<Required<Migrated>, 'value' | 'context' | 'start'> & {
+  readonly settled: ReadonlyMap<string, string | null>;
+};
+
 /** Converts a snapshot from one machine version to the next. */
 export type Migrate = (old: { value: StateValue; context: MachineContext; version: string }) => Migrated;
 
@@ -69,12 +84,14 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
  * Runs all migrations from the stored version to the current version, in order. Errors from a migration propagate.
  * @throws Error if the stored version is newer than the current one, or a migration is missing
  */
-export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, present: string): Migrated {
+export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, present: string): Migration {
   if (isLater(stored, present))
     throw new Error(
       `it has ${formatVersion(stored)}, and this code has ${formatVersion(present)}: deploy the later code`,
     );
   let { value, context } = snapshot;
+  let start: readonly string[] = [];
+  const settled = new Map<string, string | null>();
   for (let version = stored; version !== present; ) {
     const step =
       chain.find(({ from }) => from === version) ??
@@ -88,10 +105,29 @@ export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, 
     const next = step.migrate({ value, context, version } as Parameters<Migrate>[0]);
     if (next?.value == null || typeof next.context !== 'object' || next.context === null)
       throw new Error(`the migration to ${formatVersion(step.to)} must return { value, context }`);
+    const running = readRunning(next, step.to);
+    const follow = (id: string | null) => (id !== null && running.has(id) ? (running.get(id) ?? null) : id);
+    for (const [id, to] of settled) settled.set(id, follow(to));
+    for (const [id, to] of running) if (!settled.has(id)) settled.set(id, to);
+    start = [...start.flatMap((id) => follow(id) ?? []), ...(next.start ?? [])];
     ({ value, context } = next);
     version = step.to;
   }
-  return { value, context };
+  return { value, context, settled, start };
+}
+
+/** @throws Error if `running` or `start` has the wrong shape */
+function readRunning(
+  { running = {}, start = [] }: Migrated,
+  version: string,
+): ReadonlyMap<string, string | null> {
+  const migration = `the migration to ${formatVersion(version)}`;
+  if (!Array.isArray(start) || start.some((id) => typeof id !== 'string'))
+    throw new Error(`"start" of ${migration} must be a list of ids`);
+  const isObject = typeof running === 'object' && running !== null && !Array.isArray(running);
+  if (!isObject || Object.values(running).some((to) => to !== null && typeof to !== 'string'))
+    throw new Error(`"running" of ${migration} must be an object with a new id or null for each old id`);
+  return new Map(Object.entries(running));
 }
 
 function formatVersion(version: string): string {
@@ -126,75 +162,6 @@ function followsDirectly(next: string, version: string): boolean {
   const [a, b] = [splitVersion(version).map(Number), splitVersion(next).map(Number)];
   const position = b.findIndex((number, at) => number !== (a[at] ?? 0));
   return b[position] === (a[position] ?? 0) + 1 && b.slice(position + 1).every((number) => number === 0);
-}
-
-const AFTER = 'xstate.after.';
-
-/**
- * Matches stored `after` timers to the current machine. XState derives a timer's id from its delay and state, so the id
- * changes when a deploy changes either. Such a timer is reassigned to the replacement `after` transition, and keeps its
- * due time.
- *
- * @param nodes the active states in the current machine
- * @param entered the subset of `nodes` that was not active in the stored state
- * @returns a map from old timer id to new id, or to null if the transition has no replacement
- */
-export function rebindTimers(
-  nodes: readonly AnyStateNode[],
-  entered: readonly AnyStateNode[],
-  timers: readonly Pick<TimerRecord, 'id'>[],
-): ReadonlyMap<string, string | null> {
-  const rebound = new Map<string, string | null>();
-  const afters = nodes.toSorted((a, b) => b.path.length - a.path.length).flatMap(({ after }) => after);
-  let free = afters.filter(({ eventType }) => !timers.some(({ id }) => id === eventType));
-  for (const { id = '' } of timers) {
-    if (!id.startsWith(AFTER) || afters.some(({ eventType }) => eventType === id)) continue;
-    const own = nodes.find((node) => id.endsWith(`.${node.id}`));
-    const candidates = free.filter(({ source }) =>
-      own === undefined ? entered.includes(source) : source === own,
-    );
-    const next = candidates.find(({ delay }) => id.startsWith(`${AFTER}${delay}.`)) ?? candidates[0];
-    free = free.filter((one) => one !== next);
-    rebound.set(id, next?.eventType ?? null);
-  }
-  return rebound;
-}
-
-type Invoke = AnyStateNode['invoke'][number];
-
-/**
- * Matches each stored invoked child to an `invoke` in the current machine, by id or else by `src`. The child keeps its
- * key, because external services use it as an idempotency key.
- *
- * @param mayEnd whether a migration changed the state. If so, unmatched children are stopped instead of causing an
- * error
- * @returns a map from each child to its `invoke`, or to null if the child should stop
- * @throws Error if a running child has no matching `invoke`
- */
-export function rebindInvokes(
-  nodes: readonly AnyStateNode[],
-  children: readonly ChildRecord[],
-  mayEnd: boolean,
-): ReadonlyMap<ChildRecord, Invoke | null> {
-  const invokes = nodes.flatMap(({ invoke }) => invoke);
-  const isInline = (src: unknown) => String(src).startsWith('xstate.invoke.');
-  // If an `invoke` has no id, XState generates one from its position in the state. A deploy may reorder the invokes and
-  // so change which one an id refers to. Therefore compare `src` too.
-  const fits = (invoke: Invoke, { id, src }: ChildRecord) =>
-    invoke.id === id && (invoke.src === src || !/^\d+\./.test(id) || isInline(src) || isInline(invoke.src));
-  let free = invokes.filter((invoke) => !children.some((child) => fits(invoke, child)));
-  return new Map(
-    children.map((child) => {
-      const found =
-        invokes.find((invoke) => fits(invoke, child)) ?? free.find(({ src }) => src === child.src);
-      free = free.filter((one) => one !== found);
-      // An unmatched inline `invoke` may be this child's own `invoke`, in a state that was renamed. Throw instead of
-      // guessing, because a wrong guess would repeat the child's work under a new idempotency key.
-      const isAmbiguous = isInline(child.src) && free.some(({ src }) => isInline(src));
-      if (found !== undefined || child.hasEnded || (mayEnd && !isAmbiguous)) return [child, found ?? null];
-      throw new Error(`it waits for "${child.id}", and its state has no invoke with that id`);
-    }),
-  );
 }
 
 /** Reports whether the state at `path` is active in the given state value. */

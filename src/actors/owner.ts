@@ -10,6 +10,7 @@ import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
 import { ExpirySweeper } from './owner-expiry.ts';
 import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
+import { MigrationPass } from './owner-migration.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
 import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
@@ -59,6 +60,7 @@ export class Owner {
   readonly #deduplicator: Deduplicator;
   readonly #timers: TimerPoller;
   readonly #expiry: ExpirySweeper;
+  readonly #migration: MigrationPass;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
@@ -89,6 +91,7 @@ export class Owner {
     });
     this.#timers = new TimerPoller(store, host, queue);
     this.#expiry = new ExpirySweeper(store, host, queue);
+    this.#migration = new MigrationPass(store, host, queue);
     this.#outbox = new Outbox(store, {
       deliver: (message) =>
         queue.submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
@@ -107,6 +110,7 @@ export class Owner {
     });
     this.pollTimers();
     this.#expiry.start();
+    this.#migration.start();
   }
 
   /** Whether every submitted job has finished and been committed. */
@@ -201,6 +205,7 @@ export class Owner {
     this.#isClosed = true;
     this.#timers.stop();
     this.#expiry.stop();
+    this.#migration.stop();
     this.#host.timers.clear(REST_TIMER);
     this.#invocations.close();
     return this.#invocations;

@@ -2,18 +2,22 @@ import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } fro
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import { richText } from '../client/values.ts';
+import { describeSpawns, describeState } from './declarations.ts';
 import type { LiveActor, LiveTimer } from './live-actor.ts';
-import { isActiveIn, rebindInvokes, rebindTimers, runMigrations } from './migration.ts';
+import { formatDeclaration } from './matching.ts';
+import { isActiveIn, type Migration, runMigrations } from './migration.ts';
 import {
   buildRow,
   type ChildRecord,
   type Data,
+  type Declaration,
   type Details,
   type MachineRecord,
   parseDetails,
   parseView,
   viewText,
 } from './record.ts';
+import { matchMachine, renameTargets } from './upgrade.ts';
 import { isJson, type Refs, refusing, Unstorable } from './values.ts';
 import type { Actor, Snapshot } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
@@ -93,7 +97,9 @@ export function save(live: LiveActor): ActorRow {
 
   const details = {
     version: type.version || undefined,
+    code: timers.length + children.length === 0 ? undefined : types.fingerprint,
     history: xstate.saveHistory(snapshot),
+    declared: timers.length + children.length === 0 ? undefined : listDeclarations(live, root),
     children:
       children.length === 0 ? undefined : children.map((child) => buildChildRecord(live, child, runs)),
     timers: timers.length === 0 ? undefined : timers.map(({ event: _, ...timer }) => timer),
@@ -176,22 +182,49 @@ function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) =>
     value: snapshot.value,
     version: (machine && live.types.findVersions(machine).version) || undefined,
     history: xstate.saveHistory(snapshot),
+    declared: machine && runs(child) ? listDeclarations(live, child) : undefined,
     invocation: runs(child) ? invocation : undefined,
   } as ChildRecord;
 }
 
+/** Lists all declarations of a machine's active states. Those without running work help to tell the others apart. */
+function listDeclarations(live: LiveActor, actor: Actor): readonly Declaration[] | undefined {
+  const declared = xstate.activeNodes(xstate.snapshotOf(actor)).flatMap(describeState);
+  const spawns = describeSpawns(xstate.machineOf(actor.logic) as AnyStateMachine);
+  if (spawns.length > 0 && [...live.children.keys()].some((child) => xstate.parentOf(child) === actor))
+    declared.push(...spawns);
+  return declared.length === 0 ? undefined : declared;
+}
+
 /** The new state that an operator supplies to overwrite an actor's state. Omitted fields keep their current values. */
 export type Replacement = { readonly value?: unknown; readonly context?: unknown };
+
+/** What the current code has changed in a stored actor while loading it. */
+export type Upgrade = {
+  /** Whether a migration ran, a state was added, or running work has got another id or has stopped. */
+  readonly hasChanged: boolean;
+  /** The running timers and children that have stopped, in words. */
+  readonly dropped: readonly string[];
+  /**
+   * Starts the timers and invocations of the states that became active without a transition.
+   * @returns whether there were any
+   */
+  start(): boolean;
+};
+
+/** Like `restore`, and starts the work of the states that the actor enters by that. */
+export function load(live: LiveActor, row: ActorRow): void {
+  restore(live, row).start();
+}
 
 /**
  * Loads a row into a new in-memory actor, migrating it to the current machine version. A suspended actor is restored to
  * the state it had before it failed.
  * @param replacement overrides the stored state. Timers and invocations are stopped for exited states and started for
  * entered states, but no actions run
- * @returns whether a migration ran
  * @throws Error if the row is incompatible with the current machine
  */
-export function load(live: LiveActor, row: ActorRow, replacement?: Replacement): boolean {
+export function restore(live: LiveActor, row: ActorRow, replacement?: Replacement): Upgrade {
   live.phase = 'loading';
   const { value, context, status } = parseView(row);
   const details = parseDetails(row);
@@ -212,7 +245,7 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     event: data.events?.[position] as AnyEventObject,
   }));
 
-  const loader = new Loader(live, children);
+  const loader = new Loader(live, children, details.code === live.types.fingerprint);
   const own = {
     status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
     context: data.context ?? context,
@@ -221,7 +254,7 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
   loader.machine(
     live.root,
     live.type.machine,
-    { version: details.version, history: details.history, value } as ChildRecord,
+    { version: details.version, history: details.history, declared: details.declared, value } as ChildRecord,
     own,
     replacement,
     status === 'done',
@@ -230,23 +263,29 @@ export function load(live: LiveActor, row: ActorRow, replacement?: Replacement):
     loader.child(actors.get(record.key) as Actor, record, data.children?.[position] as Snapshot);
   for (const actor of actors.values()) if (!loader.ended.has(actor)) actor.start();
   live.phase = 'stepping';
-  for (const [actor, node] of loader.entered) enter(live, actor, node);
-  return loader.hasMigrated;
+  const start = () =>
+    loader.toStart.map(([actor, node, ids]) => enter(live, actor, node, ids)).includes(true);
+  return { hasChanged: loader.hasChanged, dropped: loader.dropped, start };
 }
 
 /** Restores the logic and snapshot of a stored actor and each of its children, parents first. */
 class Loader {
-  hasMigrated = false;
+  hasChanged = false;
+  readonly dropped: string[] = [];
   readonly ended = new Set<Actor>();
-  /** States that became active through a migration or a code change, rather than through a transition. */
-  readonly entered: (readonly [Actor, AnyStateNode])[] = [];
+  /** States that became active without a transition, and states in which a migration starts the given ids. */
+  readonly toStart: (readonly [Actor, AnyStateNode, ids?: readonly string[]])[] = [];
   readonly #live: LiveActor;
   readonly #records: readonly ChildRecord[];
+  readonly #isSameCode: boolean;
+  /** The `invoke` or the `src` under which a child goes on, or null if it stops. */
   readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
+  readonly #spawns = new Map<ChildRecord, string | null>();
 
-  constructor(live: LiveActor, records: readonly ChildRecord[]) {
+  constructor(live: LiveActor, records: readonly ChildRecord[], isSameCode: boolean) {
     this.#live = live;
     this.#records = records;
+    this.#isSameCode = isSameCode;
   }
 
   /**
@@ -265,10 +304,17 @@ class Loader {
     const machine = xstate.machineOf(logic) as AnyStateMachine;
     const { version, chain } = actor === live.root ? live.type : live.types.findVersions(machine);
     const isOutdated = (record.version ?? '') !== version;
-    let current = { value: record.value as unknown, context: data.context };
+    let current: Migration = { value: record.value, context: data.context, settled: NONE_SETTLED, start: [] };
+    let { declared } = record;
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
-      current = runMigrations(chain, current, record.version ?? '', version);
-      this.hasMigrated = true;
+      const migrate = (value: unknown, context: unknown) =>
+        runMigrations(chain, { value, context }, record.version ?? '', version);
+      // A migration may change the context in place, so each further call gets a copy.
+      const { codec } = live.types;
+      const copy = () => codec.decode(codec.encode(data.context, String, live), live);
+      declared &&= renameTargets(machine, declared, (value) => migrate(value, copy()).value);
+      current = migrate(record.value, data.context);
+      this.hasChanged = true;
     }
     if (replacement !== undefined) current = { ...current, ...replacement };
     const isMoved = replacement?.value !== undefined;
@@ -286,40 +332,46 @@ class Loader {
       historyValue,
     };
     xstate.setLogic(actor, logic, snapshot);
+    if (data.status === 'active' && status !== 'active') this.#noteDropped(actor, declared, new Map());
     if (status !== 'active') this.#end(actor);
     if (this.ended.has(actor)) return;
 
-    const key = live.keyOf(actor);
     const nodes = xstate.activeNodes(resolved);
     const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
-    for (const node of entered) this.entered.push([actor, node]);
-    if (live.timers.length > 0) this.#rebindTimers(key, nodes, isMoved ? [] : entered);
-    const invoked = this.#records.filter(({ parent, isInvoked }) => isInvoked && parent === key);
-    if (invoked.length === 0) return;
-    const invokes = nodes.flatMap(({ invoke }) => invoke);
-    // When an operator replaces the state, the new state may invoke a different service under the same id. That
-    // invocation must not inherit the old child's idempotency key.
-    const isKept = ({ id, src }: ChildRecord, invoke: AnyStateNode['invoke'][number]) =>
-      invoke.id === id && (invoke.src === src || !entered.some((node) => node.invoke.includes(invoke)));
-    const pairs = isMoved
-      ? invoked.map((child) => [child, invokes.find((invoke) => isKept(child, invoke)) ?? null] as const)
-      : rebindInvokes(nodes, invoked, isOutdated && entered.length > 0);
-    for (const [child, invoke] of pairs) this.#invokes.set(child, invoke);
+    for (const node of nodes) {
+      if (entered.includes(node)) this.toStart.push([actor, node]);
+      else if (current.start.length > 0) this.toStart.push([actor, node, current.start]);
+    }
+    this.hasChanged ||= entered.length > 0;
+    if (live.timers.length + this.#records.length === 0) return;
+    if (this.#isSameCode && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
+    const matches = matchMachine(machine, nodes, entered, {
+      before: declared ?? [...nodes.flatMap(describeState), ...describeSpawns(machine)],
+      running: this.#listRunning(actor),
+      settled: current.settled,
+      isReplaced: isMoved,
+    });
+    if (!isMoved) this.#noteDropped(actor, declared, matches);
+    this.hasChanged ||= [...this.#listRunning(actor)].some((id) => matches.get(id) !== id);
+    this.#rebindTimers(actor, matches);
+    this.#rebindChildren(actor, nodes, (id) => matches.get(id));
   }
 
   child(actor: Actor, record: ChildRecord, { $lost, ...data }: Snapshot): void {
     const live = this.#live;
     const parent = xstate.parentOf(actor) as Actor;
     const invoke = this.#invokes.get(record);
-    if (record.hasEnded || invoke === null || this.#isCutOff(parent)) this.#end(actor);
+    const spawn = this.#spawns.get(record);
+    const isDropped = invoke === null || (spawn === null && !record.hasEnded);
+    if (record.hasEnded || isDropped || this.#isCutOff(parent)) this.#end(actor);
     const hasEnded = this.ended.has(actor);
-    const src = String(invoke?.src ?? record.src);
+    const src = String(invoke?.src ?? spawn ?? record.src);
     const logic = live.types.findLogic(live.machineAbove(actor), src);
     actor.src = src;
     if (invoke) xstate.identify(actor, invoke.id, record.key);
     if (!hasEnded)
       xstate.link(actor, record.systemId, invoke ? !!invoke.onSnapshot : record.isSynced === true);
-    if (record.slot !== undefined && invoke !== null) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
+    if (record.slot !== undefined && !isDropped) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
     try {
       if (logic === undefined) throw new Error(`setup({ actors }) lacks "${src}"`);
       if ((xstate.machineOf(logic) === null) !== (record.value === undefined))
@@ -358,20 +410,62 @@ class Loader {
     this.#live.cancel(actor);
   }
 
-  #rebindTimers(
-    from: string | undefined,
-    nodes: readonly AnyStateNode[],
-    entered: readonly AnyStateNode[],
+  /** Returns the ids of the declarations whose timers and children run in a machine. */
+  #listRunning(actor: Actor): ReadonlySet<string> {
+    const key = this.#live.keyOf(actor);
+    const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
+    const children = this.#records.filter(({ parent, hasEnded }) => parent === key && !hasEnded);
+    return new Set([
+      ...timers.map(({ id }) => id as string),
+      ...children.filter(({ isInvoked }) => isInvoked).map(({ id }) => id),
+      ...children.filter(isSpawnedInline).map(({ src }) => src),
+    ]);
+  }
+
+  #noteDropped(
+    actor: Actor,
+    declared: MachineRecord['declared'],
+    matches: ReadonlyMap<string, string>,
   ): void {
+    const running = this.#listRunning(actor);
+    for (const one of declared ?? [])
+      if (running.has(one.id) && !matches.has(one.id)) this.dropped.push(formatDeclaration(one));
+  }
+
+  #rebindTimers(actor: Actor, matches: ReadonlyMap<string, string>): void {
     const live = this.#live;
-    const own = live.timers.filter((timer) => timer.from === from);
-    const rebound = rebindTimers(nodes, entered, own);
-    if (rebound.size === 0) return;
     live.timers = live.timers.flatMap((timer) => {
-      const id = timer.from === from ? rebound.get(timer.id ?? '') : undefined;
-      return id === undefined ? [timer] : id === null ? [] : [{ ...timer, id, event: { type: id } }];
+      if (timer.from !== live.keyOf(actor) || !isAfter(timer)) return timer;
+      const id = matches.get(timer.id as string);
+      return id === undefined ? [] : { ...timer, id, event: { type: id } };
     });
   }
+
+  /** A child keeps its key, because other services use it as an idempotency key. */
+  #rebindChildren(
+    actor: Actor,
+    nodes: readonly AnyStateNode[],
+    follow: (id: string) => string | undefined,
+  ): void {
+    const key = this.#live.keyOf(actor);
+    for (const record of this.#records) {
+      if (record.parent !== key) continue;
+      if (isSpawnedInline(record)) this.#spawns.set(record, follow(record.src) ?? null);
+      if (!record.isInvoked) continue;
+      const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === follow(record.id));
+      this.#invokes.set(record, invoke ?? null);
+    }
+  }
+}
+
+const NONE_SETTLED: Migration['settled'] = new Map();
+
+function isAfter({ id }: LiveTimer): boolean {
+  return id?.startsWith('xstate.after.') === true;
+}
+
+function isSpawnedInline({ src, isInvoked }: ChildRecord): boolean {
+  return !isInvoked && src.startsWith(xstate.INLINE_SPAWN);
 }
 
 /**
@@ -430,23 +524,32 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
   return Object.fromEntries(entries);
 }
 
-/** Starts any missing timers and invocations for a state that became active without a transition, as in a migration. */
-function enter(live: LiveActor, actor: Actor, node: AnyStateNode): void {
+/**
+ * Starts any missing timers and invocations for a state that became active without a transition, as in a migration.
+ * @param ids starts only these
+ * @returns whether any was missing
+ */
+function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
+  let hasStarted = false;
   const { machine } = node;
   const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };
   const evaluate = (given: unknown) =>
     typeof given === 'function' ? given({ ...args, system: actor.system }) : given;
   for (const { eventType, delay } of node.after) {
     if (live.timers.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
+    if (ids?.includes(eventType) === false) continue;
+    hasStarted = true;
     const ms = evaluate(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);
     live.schedule(actor, actor, { type: eventType }, ms, eventType);
   }
   for (const { id, src, systemId, input, onSnapshot } of node.invoke) {
     const logic = live.types.findLogic(machine, String(src));
-    if (logic === undefined || childrenOf(actor)[id] !== undefined) continue;
+    if (logic === undefined || childrenOf(actor)[id] !== undefined || ids?.includes(id) === false) continue;
+    hasStarted = true;
     const options = { id, src, systemId, input: evaluate(input), syncSnapshot: !!onSnapshot };
     const child = xstate.createChild(actor, logic, options);
     childrenOf(actor)[id] = child;
     child.start();
   }
+  return hasStarted;
 }

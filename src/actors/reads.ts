@@ -2,7 +2,7 @@ import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts'
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { knowsEvent } from './actor-types.ts';
 import type { OwnerHost } from './ports.ts';
-import { explainActor, explainEvent, parseDetails, splitName } from './record.ts';
+import { explainActor, explainEvent, splitName } from './record.ts';
 import {
   type Cause,
   formatName,
@@ -72,7 +72,7 @@ export function showActor(
   row: ActorRow,
 ): Shown {
   const stored = showAsStored(types, name, row);
-  if (stored !== null && (row.details === '' || parseDetails(row).children === undefined)) return stored;
+  if (stored !== null) return stored;
   const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
   const reason = `${formatName(name)} cannot be read: its migration has passed its deadline of ${sandbox.deadlineMs} ms`;
   let shown: Shown | undefined;

@@ -19,6 +19,31 @@ export type MachineRecord = {
   readonly version?: string;
   /** Maps the id of each history state to the ids of the states that it restores. */
   readonly history?: { readonly [id: string]: readonly string[] };
+  /** What the ids of its timers and children stood for in the code that stored it. Omitted if none is running. */
+  readonly declared?: readonly Declaration[] | undefined;
+};
+
+/** An `after` or `invoke` of an active state, or a `spawnChild` action with inline logic. */
+export type Declaration = {
+  readonly kind: 'after' | 'invoke' | 'spawn';
+  /** The id of the timer, the id of the invoked child, or the `src` of the spawned child. */
+  readonly id: string;
+  /** The path of its state. Empty for the root, and for a `spawnChild`. */
+  readonly state: string;
+  /** The delay as it is written, or the explicit `id` of the child. */
+  readonly name?: string | undefined;
+  /** The name of the child's logic in `setup`, or `#` and the id of an inline machine. */
+  readonly src?: string;
+  /** The hash of the source text of a child's logic that has no name. */
+  readonly logic?: number;
+  /** The sorted paths of the states that the `after` or the `onDone` leads to. For a `spawnChild`, its location. */
+  readonly targets: readonly string[];
+  /** The sorted names of the actions of an `after`. Omitted if none has a name. */
+  readonly actions?: readonly string[] | undefined;
+  /** The hash of its guards, actions and input. */
+  readonly body: number;
+  /** Set if those contain a function or an instance, so that equal hashes can hide a difference. */
+  readonly hasCode?: true | undefined;
 };
 
 /** The stored form of an invoked or spawned child actor, at any depth. Parents are listed before their children. */
@@ -92,6 +117,8 @@ export type TimerRecord = {
  * The parsed form of `ActorRow.details`. Empty fields are omitted to save space, as there may be millions of actors.
  */
 export type Details = MachineRecord & {
+  /** The `ActorTypes.fingerprint` of the code that stored it. Omitted if it has neither timers nor children. */
+  readonly code?: number;
   readonly children?: readonly ChildRecord[];
   /** The pending timers, sorted by due time. */
   readonly timers?: readonly TimerRecord[];

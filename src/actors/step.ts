@@ -14,8 +14,8 @@ import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from './actor-types.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
-import { isLater } from './migration.ts';
-import { load, MAX_ROW_LENGTH, type Replacement, save } from './persistence.ts';
+import { isActiveIn, isLater } from './migration.ts';
+import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
 import {
   buildRow,
   failedView,
@@ -44,6 +44,11 @@ export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'create'; readonly input?: string | undefined }
   | { readonly type: 'send'; readonly event: string }
   | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' | 'recover' }
+  /**
+   * Stores the actor as the current code reads it. With `onlyToStart`, it does so only for an active actor whose
+   * migration starts a timer or an invocation.
+   */
+  | { readonly type: 'migrate'; readonly onlyToStart?: true }
   /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
   /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
@@ -140,6 +145,8 @@ export function step(
   // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
+  if ('onlyToStart' in cause && (row === null || resting !== 'active' || isCurrent(types, name, row)))
+    return {};
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
   const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
     isExplicit,
@@ -256,20 +263,23 @@ function runMachine(
       const replacement =
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
-      const hasMigrated = load(live, row, replacement);
+      const upgrade = restore(live, row, replacement);
+      const hasStarted = upgrade.start();
       isReading = false;
       const delivery = prepareDelivery(live, cause);
       if (delivery !== null && 'unknown' in delivery) return { ended: UNKNOWN, unknown: delivery.unknown };
       event = delivery?.event;
       const isResumed = resting === 'suspended' || resting === 'paused';
-      const staysPaused = cause.type === 'replace' && resting === 'paused';
+      const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
-      isIgnored = !(delivery?.run() ?? (isRepair || (hasMigrated && cause.type === 'recover')));
+      isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
       // No client learns that a message was ignored, so it is stored as a step and shows in the history.
       if (isIgnored && cause.type !== 'message')
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = save(live);
+      for (const one of upgrade.dropped)
+        live.log(`its ${one} has stopped, because this code does not continue it`);
     }
     const last = instances.at(-1) as LiveActor;
     const both = <T>(listOf: (live: LiveActor) => T[]) =>
@@ -301,6 +311,12 @@ function runMachine(
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
+}
+
+/** Reports whether a step without an event stores what the current code has changed while loading the actor. */
+function storesUpgrade(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
+  if (cause.type === 'migrate') return cause.onlyToStart === undefined || hasStarted;
+  return cause.type === 'recover' && hasChanged;
 }
 
 function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
@@ -425,6 +441,7 @@ function describeCause(row: ActorRow | null, cause: Cause): string {
   }
   const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
+  if (cause.type === 'migrate') return 'its migration';
   return (
     type ?? (row === null ? 'its creation' : cause.type === 'replace' ? 'its new state' : `a ${cause.type}`)
   );
@@ -457,6 +474,7 @@ function buildRefusal(
     return refused(
       `${parseView(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
     );
+  if (cause === 'migrate') return refused(`${title} needs no migration`);
   if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
   const event = String(ran?.event?.type);
   const where = status === 'active' ? stateText(value) || status : status;
@@ -474,23 +492,32 @@ export type Shown = {
   readonly takes: readonly string[];
   /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
   readonly fault?: string;
+  /** The running timers and children that this code stops with the actor's next step, in words. */
+  readonly dropped?: readonly string[];
 };
 
-/**
- * Reads an actor without running user code. Returns null if its type or state is unknown, or if it was stored by a
- * different machine version.
- */
+/** Reports whether this code loads an actor exactly as it is stored. It runs no user code. */
+export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
+  const type = types.get(splitName(name)[0]);
+  const { version = '', code, timers, children } = parseDetails(row);
+  if (type === undefined || version !== type.version) return false;
+  if (timers !== undefined || children !== undefined) return code === types.fingerprint;
+  const { value } = headOf(row.view);
+  return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;
+}
+
+/** Reads an actor without running user code. Returns null unless it is current; see `isCurrent`. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
   const type = types.get(splitName(name)[0]);
+  if (type === undefined || !isCurrent(types, name, row)) return null;
   const { value, status } = headOf(row.view);
-  if (type === undefined || (parseDetails(row).version ?? '') !== type.version) return null;
-  if (resolveNodes(type.machine, value) === null) return null;
   return { row, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
 }
 
 /**
- * Reads an actor, applying migrations in memory only. If the actor cannot be loaded, the result has the status `error`
- * and includes the reason.
+ * Reads an actor, applying migrations in memory only. The result lacks the timers and invocations that a migration
+ * starts, because they exist only once a step has stored them. If the actor cannot be loaded, the result has the status
+ * `error` and includes the reason.
  */
 export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
   const type = types.get(splitName(name)[0]);
@@ -498,10 +525,13 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   const live = new LiveActor(types, type, name, context);
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
-    const migrated = load(live, row) ? save(live) : row;
+    const { hasChanged, dropped, start } = restore(live, row);
+    const migrated = hasChanged ? save(live) : row;
+    // A step would fail if that work cannot be started or stored.
+    if (start()) save(live);
     const shown = isHalted ? row : migrated;
     const { value, status } = headOf(shown.view);
-    return { row: shown, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
+    return { row: shown, takes: status === 'active' ? listEventTypes(type.machine, value) : [], dropped };
   } catch (error) {
     return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
   } finally {

@@ -1,6 +1,7 @@
 import type {
   ActorChange,
   ActorRow,
+  ActorSummary,
   MailboxCounts,
   MessageQuery,
   OutboxMessage,
@@ -28,6 +29,8 @@ export type ActorStore = {
     forget(name: string): void;
     /** Reports whether the mailbox of an actor that belongs to another process is full. */
     isFull(name: string): boolean;
+    /** Returns how often this process has taken over further actors in this epoch. */
+    adoptions(): number;
   };
   /**
    * Reads an actor's row, along with the stored result for `idempotencyKey`, if any. The caller ignores the row if it
@@ -67,6 +70,18 @@ export type ActorStore = {
     beforeMs: number,
     limit: number,
     done: (actors: readonly { readonly name: string; readonly index: number }[]) => void,
+  ): void;
+  /**
+   * Finds up to `limit` active actors of the given type, in the order of their names.
+   * @param select chooses among the groups of actors that have the same state value and version
+   * @param after the last name of the previous page
+   */
+  active(
+    type: string,
+    select: (summary: ActorSummary) => boolean,
+    after: string | null,
+    limit: number,
+    done: (names: readonly string[]) => void,
   ): void;
 };
 

@@ -213,6 +213,8 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
 
 /** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
 export const INLINE_INVOKE = 'xstate.invoke.';
+/** The prefix of the `src` under which a child is stored whose logic was passed inline to `spawnChild`. */
+export const INLINE_SPAWN = '#action ';
 
 /**
  * Looks up an actor logic by `src`, which is either a name from `setup` or XState's generated name for an inline
@@ -226,12 +228,15 @@ export function findInvokedLogic(machine: AnyStateMachine, src: string): AnyActo
   return typeof logic === 'object' ? (logic as AnyActorLogic) : undefined;
 }
 
+/** The options that XState keeps on a `spawnChild` action. */
+type Spawn = { readonly [option in 'type' | 'src' | 'id' | 'input' | 'systemId']?: unknown };
+
 /**
  * Lists the actor logics passed inline to a machine's `spawnChild` actions, each labeled with the action's location.
  */
 export function listSpawnedLogics(
   machine: AnyStateMachine,
-): readonly (readonly [location: string, AnyActorLogic])[] {
+): readonly (readonly [location: string, AnyActorLogic, Spawn])[] {
   const lists = Object.entries(machine.implementations.actions).map(
     ([name, action]): [string, readonly unknown[]] => [name, [action]],
   );
@@ -241,11 +246,10 @@ export function listSpawnedLogics(
     for (const [event, some] of transitions)
       lists.push([`${node.id} on ${event}`, some.flatMap((one) => one.actions)]);
   }
-  type Spawn = { readonly type?: string; readonly src?: unknown } | undefined;
   return lists.flatMap(([location, actions]) =>
     (actions as readonly Spawn[])
       .filter((action) => action?.type === 'xstate.spawnChild' && typeof action.src === 'object')
-      .map((action, at) => [`${location} ${at}`, action?.src as AnyActorLogic] as const),
+      .map((action, at) => [`${location} ${at}`, action.src as AnyActorLogic, action] as const),
   );
 }
 

@@ -166,10 +166,11 @@ function invocationLines(
 /** The most refusals that are printed without `--json`. */
 const SHOWN_REFUSALS = 20;
 
-export function bulkText(done: string, { changed, refused }: BulkResult): string {
+export function bulkText(done: string, { changed, current = 0, refused }: BulkResult): string {
+  const skipped = current === 0 ? '' : `; ${formatNumber(current)} needed no migration`;
   const more = refused.length - SHOWN_REFUSALS;
   return [
-    `${done} ${actors(changed)}${refused.length === 0 ? '' : `; ${formatNumber(refused.length)} refused:`}`,
+    `${done} ${actors(changed)}${skipped}${refused.length === 0 ? '' : `; ${formatNumber(refused.length)} refused:`}`,
     ...refused.slice(0, SHOWN_REFUSALS).map(({ text }) => `  ${text}`),
     ...(more > 0 ? [`  and ${formatNumber(more)} more; --json lists all`] : []),
   ].join('\n');

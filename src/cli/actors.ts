@@ -87,8 +87,12 @@ const ACTORS = command(
       ['discard TYPE [ID]', 'delete the events that are kept because the code does not know them'],
       ['delete TYPE [ID]', 'delete actors with their histories'],
       [
+        'migrate [TYPE] [ID]',
+        'store actors under the present code, so that their migrations can be removed. Earlier versions cannot read them then',
+      ],
+      [
         'check-upgrade FILE...',
-        'load all stored actors under new code, and list those that would not fit. It changes nothing',
+        'load all stored actors under new code, and list what would wait or stop. It changes nothing',
       ],
     ]),
   )
@@ -136,6 +140,7 @@ const DONE = {
   replace: 'replaced',
   discard: 'discarded the undelivered events of',
   delete: 'deleted',
+  migrate: 'migrated',
 } as const;
 /** How many steps `show` prints. */
 const LATEST_STEPS = 5;
@@ -160,6 +165,7 @@ const ACTIONS: { readonly [name: string]: Action } = {
   replace: repair('replace', 'value', 'context'),
   discard: repair('discard'),
   delete: repair('delete'),
+  migrate: { operands: '[TYPE] [ID]', options: [...FILTERS, 'all', 'limit'], run: migrate },
   'check-upgrade': { operands: 'FILE...', options: ['limit', 'stepTimeoutMs'], run: checkUpgrade },
 };
 
@@ -412,6 +418,37 @@ async function repairAll(session: Session, name: keyof typeof DONE, type: string
   const text = isEmpty ? await noMatchText(session, type) : texts.bulkText(DONE[name], result);
   await print(result, () => text);
   return result.refused.length === 0;
+}
+
+/** Needs no filter, because it changes only how actors are stored. */
+async function migrate(session: Session, only?: string, id?: string): Promise<boolean> {
+  if (only !== undefined && id !== undefined) return repairOne(session, 'migrate', only, id);
+  const { cluster, given, filter, print } = session;
+  const lists = (only === undefined ? await typesOf(session) : [only]).map((type) =>
+    cluster.actors(type, { ...filter, limit: given.limit }),
+  );
+  let total = 0;
+  for (const list of lists) total += (await list.count()).count;
+  let sum = { changed: 0, current: 0, refused: [] as BulkResult['refused'] };
+  const add = ({ changed, current = 0, refused }: BulkResult) => ({
+    changed: sum.changed + changed,
+    current: sum.current + current,
+    refused: sum.refused.concat(refused),
+  });
+  const progress = new Progress();
+  const onProgress = (soFar: BulkResult) =>
+    progress.show(() => {
+      const { changed, current, refused } = add(soFar);
+      const checked = formatNumber(changed + current + refused.length);
+      return `checked ${checked} of ${texts.actors(total)}, migrated ${formatNumber(changed)}`;
+    });
+  try {
+    for (const list of lists) sum = add(await list.migrate({ all: true, onProgress }));
+  } finally {
+    progress.end();
+  }
+  await print(sum, () => texts.bulkText(DONE.migrate, sum));
+  return sum.refused.length === 0;
 }
 
 async function checkUpgrade(session: Session, ...files: string[]): Promise<boolean> {

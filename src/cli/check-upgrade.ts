@@ -2,14 +2,14 @@ import { decodeRow, type EncodedRow } from '../../machines/durable/encoding.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
 import { nameOf } from '../actors/record.ts';
-import { show } from '../actors/step.ts';
+import { type Shown, show } from '../actors/step.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { ActorList, type ListedActor } from '../client/actor-list.ts';
 import type { Connection } from '../client/connection.ts';
 import { pagesOf, partOf } from '../client/reads.ts';
 import { wallMs } from '../host/clock.ts';
 import { loadMachines } from '../server/load-machines.ts';
-import { formatNumber } from '../util/format.ts';
+import { counted, formatNumber } from '../util/format.ts';
 import { actors } from './actor-texts.ts';
 import { Progress } from './terminal.ts';
 
@@ -17,8 +17,8 @@ import { Progress } from './terminal.ts';
 
 type ListedRow = ListedActor & { readonly stored: EncodedRow };
 
-/** The actors of a type and a version that do not fit for the same reason. */
-type Misfits = {
+/** The actors of a type and a version with the same finding. */
+type Group = {
   readonly type: string;
   readonly version: string | null;
   /** That of the first of them. The others may differ in ids and numbers. */
@@ -33,7 +33,9 @@ export type UpgradeReport = {
   readonly checked: number;
   readonly unfit: number;
   /** The largest group first. */
-  readonly groups: readonly Misfits[];
+  readonly groups: readonly Group[];
+  /** The timers and invocations that the code would stop. Their actors go on, so they do not affect `fits`. */
+  readonly dropped: readonly Group[];
   /** The types that the cluster runs and the code lacks, with the number of their actors. */
   readonly missingTypes: readonly { readonly type: string; readonly count: number }[];
   /** The check has ended early, because too many actors have passed the deadline. */
@@ -90,26 +92,27 @@ export async function checkActors(
     sandbox.close();
     progress.end();
   }
-  const groups = [...check.groups.values()].sort((a, b) => b.count - a.count);
+  const [groups, dropped] = [check.unfit.all, check.dropped.all];
   const unfit = sumOf(groups) + sumOf(missingTypes);
   const checked = check.checked + sumOf(missingTypes);
-  return { fits: unfit === 0, checked, unfit, groups, missingTypes, isCutOff: check.isCutOff };
+  return { fits: unfit === 0, checked, unfit, groups, dropped, missingTypes, isCutOff: check.isCutOff };
 }
 
 const sumOf = (all: readonly { readonly count: number }[]) => all.reduce((sum, { count }) => sum + count, 0);
 
 class Check {
-  readonly groups = new Map<string, Misfits>();
+  readonly unfit: Groups;
+  readonly dropped: Groups;
   checked = 0;
   readonly #types: ActorTypes;
   readonly #sandbox: Sandbox;
-  readonly #ids: number;
   #overdue = 0;
 
   constructor(types: ActorTypes, sandbox: Sandbox, ids: number) {
     this.#types = types;
     this.#sandbox = sandbox;
-    this.#ids = ids;
+    this.unfit = new Groups(ids);
+    this.dropped = new Groups(ids);
   }
 
   get isCutOff(): boolean {
@@ -119,13 +122,13 @@ class Check {
   take(type: string, page: readonly ListedRow[]): void {
     const sandbox = this.#sandbox;
     const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
-    const problems: (string | undefined)[] = [];
+    const problems: Pick<Shown, 'fault' | 'dropped'>[] = [];
     let stalledAt = -1;
     while (problems.length < page.length && !this.isCutOff) {
       const ended = sandbox.run((hasTime) => {
         for (const { id, stored } of page.slice(problems.length)) {
           const name = nameOf(type, id);
-          problems.push(sandbox.as(name, () => show(this.#types, name, decodeRow(stored), context)).fault);
+          problems.push(sandbox.as(name, () => show(this.#types, name, decodeRow(stored), context)));
           if (!hasTime()) return;
         }
       });
@@ -133,27 +136,46 @@ class Check {
       // A busy machine is not the fault of the code.
       if (ended === 'stalled' && stalledAt !== problems.length) stalledAt = problems.length;
       else {
-        problems.push(`its migration has passed its deadline of ${sandbox.deadlineMs} ms`);
+        problems.push({ fault: `its migration has passed its deadline of ${sandbox.deadlineMs} ms` });
         this.#overdue += 1;
       }
     }
     this.checked += problems.length;
-    for (const [index, problem] of problems.entries())
-      if (problem !== undefined) this.#add(type, page[index] as ListedRow, problem);
+    for (const [index, { fault, dropped = [] }] of problems.entries()) {
+      const actor = page[index] as ListedRow;
+      if (fault !== undefined) this.unfit.add(type, actor, fault);
+      for (const one of dropped) this.dropped.add(type, actor, `its ${one} would be dropped`);
+    }
+  }
+}
+
+/** Collects actors by their findings. */
+class Groups {
+  readonly #groups = new Map<string, Group>();
+  readonly #ids: number;
+
+  /** @param ids the most ids of a group */
+  constructor(ids: number) {
+    this.#ids = ids;
   }
 
-  #add(type: string, { id, version }: ListedRow, problem: string): void {
+  /** The largest group first. */
+  get all(): readonly Group[] {
+    return [...this.#groups.values()].sort((a, b) => b.count - a.count);
+  }
+
+  add(type: string, { id, version }: ListedRow, problem: string): void {
     let reason = problem.replace(`${type} ${id} cannot be read by this code: `, '').slice(0, 1000);
     const keyOf = (text: string) => JSON.stringify([type, version, text]);
-    // A number within a word belongs to a name, such as that of the state `step2`.
+    // A number within a word belongs to a name, such as that of the state `step2` or the invocation `0.order.paying`.
     const pattern = reason
       .split(/([\s"'(),:;]+)/)
-      .map((word) => (word === id || /^-?\d/.test(word) ? '#' : word));
+      .map((word) => (word === id || /^-?\d(?!\d*\.\D)/.test(word) ? '#' : word));
     let key = keyOf(pattern.join(''));
-    if (!this.groups.has(key) && this.groups.size >= MAX_GROUPS)
+    if (!this.#groups.has(key) && this.#groups.size >= MAX_GROUPS)
       [key, reason] = [keyOf(''), `other reasons, such as: ${reason}`];
-    const group = this.groups.get(key) ?? { type, version, reason, count: 0, ids: [] };
-    this.groups.set(key, group);
+    const group = this.#groups.get(key) ?? { type, version, reason, count: 0, ids: [] };
+    this.#groups.set(key, group);
     group.count += 1;
     if (group.ids.length < this.#ids) group.ids.push(id);
   }
@@ -162,9 +184,9 @@ class Check {
 /** @param code what the text calls the modules */
 export function upgradeText(
   code: string,
-  { fits, checked, unfit, groups, missingTypes, isCutOff }: UpgradeReport,
+  { fits, checked, unfit, groups, dropped, missingTypes, isCutOff }: UpgradeReport,
 ): string {
-  const lines = groups.flatMap(({ type, version, reason, count, ids }) => [
+  const lines = [...groups, ...dropped].flatMap(({ type, version, reason, count, ids }) => [
     `${type}${version === null ? '' : `, version ${version}`}, ${actors(count)}: ${reason}`,
     `  ${ids.join(', ')}${count > ids.length ? ` and ${formatNumber(count - ids.length)} more` : ''}`,
   ]);
@@ -175,5 +197,9 @@ export function upgradeText(
   const verdict = fits
     ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`
     : `${formatNumber(unfit)} of ${actors(checked)} would not fit ${code}.`;
-  return [...lines, `${verdict} Nothing was changed.`].join('\n');
+  const loss =
+    dropped.length === 0
+      ? ''
+      : ` It would drop ${counted(sumOf(dropped), 'running timer or call', 'running timers or calls')}.`;
+  return [...lines, `${verdict}${loss} Nothing was changed.`].join('\n');
 }

@@ -41,6 +41,8 @@ export type ActorCount<M extends AnyStateMachine = AnyStateMachine> = {
 
 export type BulkResult = {
   readonly changed: number;
+  /** Only from `migrate`: the number of actors that needed no migration. */
+  readonly current?: number;
   /** The actors that stay as they were, each with the reason. */
   readonly refused: readonly { readonly id: string; readonly text: string }[];
 };
@@ -126,6 +128,11 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return this.#change('resume', {}, options);
   }
 
+  /** Skips the actors that need no migration. @see ClusterActor.migrate */
+  migrate(options: BulkOptions = {}): Promise<BulkResult> {
+    return this.#change('migrate', {}, options);
+  }
+
   /** An actor that takes a step between its selection and its change is refused. @see ClusterActor.replace */
   replace(state: ActorState<M>, options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('replace', state, options);
@@ -146,6 +153,8 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
     const refused: BulkResult['refused'][number][] = [];
     let changed = 0;
+    let current = 0;
+    const soFar = () => ({ changed, ...(action === 'migrate' && { current }), refused });
     let after: string | null | undefined = this.#options.after;
     while (after !== null && changed + refused.length < limit) {
       const size = String(Math.min(BULK_PAGE, limit - changed - refused.length));
@@ -161,11 +170,12 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
       const reply = await perform(this.#connection, request, { ...this.#options, ...call });
       const page = reply.body as unknown as BulkResult & { readonly next: string | null };
       changed += page.changed;
+      current += page.current ?? 0;
       refused.push(...page.refused);
       after = page.next;
-      onProgress?.({ changed, refused });
+      onProgress?.(soFar());
     }
-    return { changed, refused };
+    return soFar();
   }
 }
 

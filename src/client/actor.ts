@@ -157,6 +157,14 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
+   * Stores the actor under the present code, with its migrations. A paused or finished actor stays so.
+   * @throws RequestFailed with status 409 if it is suspended, or if the code cannot read it
+   */
+  async migrate(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('migrate', {}, options);
+  }
+
+  /**
    * Fires a timer before it is due: the one whose `key` is `timer`, or else the next one.
    * @throws RequestFailed with status 409 if it has no such timer, or is not active
    */

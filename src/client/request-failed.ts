@@ -50,6 +50,7 @@ export class RequestFailed extends Error {
       'resume',
       'fire',
       'discard',
+      'migrate',
       'replace',
     ].includes(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';

@@ -165,7 +165,7 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   readonly time: number;
   readonly cause:
     | ('create' | 'send' | 'message' | 'timer' | 'invocation')
-    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'discard' | 'recover' | 'suspend');
+    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'discard' | 'migrate' | 'recover' | 'suspend');
   /** The sender of a `message`, as `type/id`. */
   readonly from: string | undefined;
   /** The state did not take the event of this `message`. */

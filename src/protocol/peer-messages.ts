@@ -223,7 +223,7 @@ function isOwnerRequest(value: unknown, src: string): boolean {
   if (op.type === 'create') return isText(op.input ?? '');
   if (op.type === 'fire') return isText(op.timer ?? '');
   if (op.type === 'replace') return isText(op.state);
-  return ['retry', 'pause', 'resume', 'discard', 'remove'].includes(op.type as string);
+  return ['retry', 'pause', 'resume', 'discard', 'migrate', 'remove'].includes(op.type as string);
 }
 
 function isActorChange(change: Fields): boolean {

@@ -47,7 +47,7 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
     | { readonly type: 'create'; readonly input?: unknown }
     | { readonly type: 'replace'; readonly state: unknown }
     | { readonly type: 'fire'; readonly timer?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'migrate' | 'remove' }
   );
 
 /**

@@ -4,6 +4,8 @@ import { ERROR, encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { formatHistoryItem } from '../actors/history.ts';
+import { nameOf } from '../actors/record.ts';
+import { isCurrent } from '../actors/step.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
@@ -39,7 +41,7 @@ import { QUERIES } from './route-schemas.ts';
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard'] as const;
+const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard', 'migrate'] as const;
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
@@ -363,8 +365,16 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
-  const found = await listReadable(caller, actor, filter, { after, limit, withRows: false }, request);
-  const page = found.items.map((item) => item.actor);
+  const found = await listReadable(
+    caller,
+    actor,
+    filter,
+    { after, limit, withRows: type === 'migrate' },
+    request,
+  );
+  const needsStep = ({ actor: { id }, row }: FoundActor) =>
+    type !== 'migrate' || row === null || !isCurrent(caller.actors.types, nameOf(actor, id), row);
+  const page = found.items.filter(needsStep).map((item) => item.actor);
   // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await Promise.allSettled(
@@ -391,5 +401,12 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   });
   const next = found.hasMore ? buildCursor(found.items.at(-1)?.position ?? '') : null;
   const indexes = results.map((result) => (result.status === 'fulfilled' ? result.value.index : 0));
-  return { changed: page.length - refused.length, refused, next, index: Math.max(found.index, ...indexes) };
+  const current = type === 'migrate' ? { current: found.items.length - page.length } : {};
+  return {
+    changed: page.length - refused.length,
+    ...current,
+    refused,
+    next,
+    index: Math.max(found.index, ...indexes),
+  };
 }

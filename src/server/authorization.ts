@@ -29,7 +29,8 @@ export type Question =
             | 'resume'
             | 'replace'
             | 'fire'
-            | 'discard';
+            | 'discard'
+            | 'migrate';
         }
       | { readonly action: 'send'; readonly event: AnyEventObject }
       | { readonly action: 'create'; readonly input: unknown }

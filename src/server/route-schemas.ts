@@ -192,6 +192,7 @@ export const OPERATIONS: Operations = {
     repair('retry', 'Lets a suspended actor go on'),
     repair('pause', 'Pauses an actor'),
     repair('resume', 'Lets a paused or suspended actor go on'),
+    repair('migrate', 'Stores an actor as the present code reads it'),
     repair('fire', 'Fires the timer with this key now, or else the next one', fields({}, { timer: TEXT })),
     { ...repair('discard', 'Deletes the undelivered events of an actor'), answer: WRITTEN },
     repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
@@ -230,15 +231,18 @@ export const OPERATIONS: Operations = {
       query: QUERIES.bulk,
       headers: ['Idempotency-Key'],
       body: fields(
-        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'discard', 'delete'] } },
+        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'discard', 'migrate', 'delete'] } },
         REPLACEMENT,
       ),
-      answer: fields({
-        changed: INDEX,
-        refused: listOf(fields({ id: TEXT, text: TEXT })),
-        next: orNull(TEXT),
-        index: INDEX,
-      }),
+      answer: fields(
+        {
+          changed: INDEX,
+          refused: listOf(fields({ id: TEXT, text: TEXT })),
+          next: orNull(TEXT),
+          index: INDEX,
+        },
+        { current: INDEX },
+      ),
     },
   ],
   'GET /actors': [{ id: 'listTypes', summary: 'The types of actors', answer: fields({ types: NAMES }) }],

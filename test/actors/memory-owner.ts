@@ -5,6 +5,7 @@ import {
   countMessage,
   type OutboxMessage,
   outcomeOf,
+  summaryOf,
 } from '../../machines/durable/changes.ts';
 import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
@@ -196,6 +197,14 @@ export class MemoryOwner {
           .slice(all.findIndex(({ id }) => id === after) + 1)
           .filter((one) => one.to === to && (one.isUndelivered === true) === isUndelivered);
         later(() => done(messages.slice(0, limit)));
+      },
+      active: (type, select, after, limit, done) => {
+        const names = [...this.rows].flatMap(([name, [, row]]) => {
+          const summary = summaryOf(row);
+          const isListed = splitName(name)[0] === type && name > (after ?? '') && summary.status === 'active';
+          return isListed && select(summary) ? name : [];
+        });
+        later(() => done(names.sort().slice(0, limit)));
       },
       finished: (_type, _beforeMs, _limit, done) => later(() => done([])),
       dueTimers: (nowMs, limit, done) => {

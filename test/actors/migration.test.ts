@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
+import { type AnyStateMachine, assign, fromPromise, setup, spawnChild } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { isLater } from '../../src/actors/migration.ts';
+import { parseDetails } from '../../src/actors/record.ts';
+import { show } from '../../src/actors/step.ts';
+import { STILL } from '../../src/testing/scenario/world.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: the machines of these tests have no types.
@@ -200,8 +203,8 @@ describe('a deploy', () => {
 
   it.each([
     ['a renamed state', waiting('b', {}), 'it is in the state "a", which the machine t lacks'],
-    ['a removed invoke', waiting('a', {}), 'it waits for "0.t.a", and its state has no invoke with that id'],
-    ['an invoke that may be the same', waiting('b', { invoke: { src: end } }, '1'), 'no invoke with that id'],
+    ['a removed invoke', waiting('a', {}), 'the code no longer has its running invocation "0.t.a"'],
+    ['an invoke that may be the same', waiting('b', { invoke: { src: end } }, '1'), 'it is unclear whether'],
   ])('leaves an actor untouched under %s', async (_, next, reason) => {
     await expectUnreadable(await ownerWith(waiting('a', { invoke: { src: hang } }), GO), [next], reason);
     expect([keys.length, new Set(keys.splice(0)).size]).toEqual([2, 1]);
@@ -225,5 +228,179 @@ describe('a deploy', () => {
       [holding({})],
       'an instance of Money, which meta.classes lacks',
     );
+  });
+});
+
+describe('running work', () => {
+  const calls: string[] = [];
+  const service = (name: string) =>
+    fromPromise(({ self }) => new Promise(() => calls.push(`${name} ${self.id}`)));
+  const actors = { http: service('http'), other: service('other') };
+  const code = (a: object, migrate?: (old: Args) => object, states: object = { x: {}, y: {} }) =>
+    machineOf(
+      {
+        ...(migrate && { version: '1', meta: { migrate } }),
+        initial: 'a',
+        on,
+        context: { amount: 0 },
+        states: { a, ...states },
+      },
+      actors,
+    );
+  const read = (owner: MemoryOwner) => show(owner.types, 't/a', owner.rows.get('t/a')?.[1] as never, STILL);
+  /** The ids of the timers and the children that a read shows after a deploy, or why the actor waits. */
+  async function deploy(before: AnyStateMachine, after: AnyStateMachine, elapsedMs = 0) {
+    const owner = await ownerWith(before);
+    await owner.advance(elapsedMs);
+    owner.crash(after);
+    const { row, fault } = read(owner);
+    const { timers = [], children = [] } = parseDetails(row);
+    return fault ?? [...timers, ...children].map(({ id }) => id?.replace('xstate.after.', '')).join(' ');
+  }
+  const [remind, warn] = [{ actions: () => 'remind' }, { actions: () => 'warn' }];
+  const UNCLEAR = expect.stringContaining('it is unclear whether');
+
+  it.each([
+    ['delays that swap', { 1: 'x', 2: 'y' }, { 1: 'y', 2: 'x' }, '2.t.a 1.t.a'],
+    ['delays that shift', { 1: remind, 2: warn }, { 2: remind, 3: warn }, '2.t.a 3.t.a'],
+    [
+      'equal reminders',
+      { 1: { actions: 'r' }, 2: { actions: 'r' } },
+      { 3: { actions: 'r' }, 4: { actions: 'r' } },
+      '3.t.a 4.t.a',
+    ],
+    ['a further action', { 1: { actions: 'r' } }, { 1: { actions: ['r', 's'] } }, '1.t.a'],
+    ['a deadline in place of a reminder', { 1: remind }, { 2: 'x' }, ''],
+    ['another target', { 1: 'x' }, { 1: 'y' }, UNCLEAR],
+    ['another action', { 1: { actions: 'r' } }, { 1: { actions: 's' } }, UNCLEAR],
+    ['another delay and another body', { 1: remind }, { 2: warn }, UNCLEAR],
+    [
+      'two heirs',
+      { 1: 'x' },
+      { 2: { target: 'x', guard: () => 1 }, 3: { target: 'x', guard: () => 2 } },
+      UNCLEAR,
+    ],
+  ])('follows its timers through %s', async (_, before, after, expected) => {
+    expect(await deploy(code({ after: before }), code({ after }))).toEqual(expected);
+  });
+
+  it('gives no timer to a reminder that has fired', async () => {
+    expect(await deploy(code({ after: { 1: remind, 9: warn } }), code({ after: { 1: remind } }), 5)).toBe('');
+  });
+
+  it('follows a target that the migration renames, and no other', async () => {
+    const rename = ({ value, context }: Args) => {
+      context.amount *= 100;
+      return { value: value === 'x' ? 'z' : value, context };
+    };
+    const before = code({ after: { 9: 'x' } });
+    expect(await deploy(before, code({ after: { 9: 'y' } }, rename, { y: {}, z: {} }))).toEqual(UNCLEAR);
+    const owner = await ownerWith(before);
+    await owner.failover(code({ after: { 9: 'z' } }, rename, { y: {}, z: {} }));
+    await owner.advance(9);
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'z', context: { amount: 500 } });
+  });
+
+  const [charge, audit] = [{ src: service('charge') }, { src: service('audit') }];
+  it.each([
+    ['a new onError', [charge], [{ ...charge, onError: 'y' }], '0.t.a'],
+    ['a new id', [charge], [{ ...charge, id: 'pay' }], 'pay'],
+    [
+      'a new target of named logic',
+      [{ src: 'http', onDone: 'x' }],
+      [{ src: 'other' }, { src: 'http', onDone: 'y' }],
+      '1.t.a',
+    ],
+    [
+      'one logic with two inputs',
+      [{ src: 'http', input: 1 }],
+      [
+        { src: 'http', input: 2 },
+        { src: 'http', input: 1 },
+      ],
+      '1.t.a',
+    ],
+    ['other logic under its id', [{ id: 'pay', src: 'http' }], [{ id: 'pay', src: 'other' }], UNCLEAR],
+    ['a twin in front', [charge], [audit, charge], UNCLEAR],
+    ['a new step in front', [{ ...charge, onDone: 'x' }], [{ ...audit, onDone: 'y' }], UNCLEAR],
+  ])('follows its invocations through %s', async (_, before, after, expected) => {
+    expect(await deploy(code({ invoke: before }), code({ invoke: after }))).toEqual(expected);
+  });
+
+  it('follows a spawned child with inline logic', async () => {
+    const [first, second] = ['first', 'second'].map((id) => spawnChild(service(id), { id }));
+    const owner = await ownerWith(code({ entry: [first] }));
+    await owner.failover(code({ entry: [second, first] }));
+    expect(calls.slice(-2)).toEqual([expect.stringMatching(/^first /), calls.at(-2)]);
+  });
+
+  it('goes on, stops and starts as a migration says', async () => {
+    const before = code({ after: { 10: 'x' }, invoke: [{ id: 'pay', src: 'http' }, charge] });
+    const next = {
+      after: { 99: 'y' },
+      invoke: [
+        { id: 'settle', src: 'other' },
+        { id: 'audit', ...audit, onDone: 'x' },
+      ],
+    };
+    const running = { 'xstate.after.10.t.a': 'xstate.after.99.t.a', pay: 'settle', '1.t.a': null };
+    const settling = (more: object) => code(next, (old) => ({ ...old, ...more }));
+    expect(await deploy(before, settling({ running: { ...running, pay: 'gone' } }))).toContain(
+      'gives its invocation "pay" (http) to "gone"',
+    );
+    expect(await deploy(before, settling({ running: ['pay'] }))).toContain(
+      '"running" of the migration to version 1 must be',
+    );
+    calls.length = 0;
+    const owner = await ownerWith(before);
+    await owner.failover(settling({ running, start: ['audit'] }));
+    const [pay, , ...later] = calls;
+    expect(later.sort()).toEqual([
+      expect.stringMatching(/^audit t\/a\/audit\//),
+      pay?.replace('http', 'other'),
+    ]);
+    expect(owner.notices).toEqual([expect.stringContaining('its invocation "1.t.a" has stopped')]);
+    await owner.advance(10);
+    expect(owner.readActor('t/a')?.value).toBe('y');
+  });
+
+  it('appears in a read only once it exists, and the pass that starts it has a bounded rate', async () => {
+    const owner = new MemoryOwner([code({})]);
+    for (let id = 0; id < 200; id += 1) owner.begin(`t/${id}`, { type: 'create' });
+    await owner.create('t/a');
+    const next = code({}, (old) => ({ ...old, value: 'x' }), {
+      x: { after: { 5000: 'a' }, invoke: { src: 'http' } },
+    });
+    owner.crash(next);
+    const started = () => [...owner.rows.values()].filter(([, row]) => row.needsRecovery).length;
+    await owner.run(250);
+    expect([started(), read(owner).row.details, owner.readActor('t/a')?.value]).toEqual([
+      100,
+      '{"version":"1"}',
+      'x',
+    ]);
+    await owner.run(500);
+    expect([started(), parseDetails(read(owner).row).timers?.length]).toEqual([201, 1]);
+  });
+
+  it.each([
+    [
+      'a new region',
+      (states: object) =>
+        machineOf({ type: 'parallel', context: { amount: 0 }, on, states: { a: {}, ...states } }),
+    ],
+    [
+      'a later version of a child',
+      (states: object) => {
+        const version = 'b' in states ? '2' : '1';
+        const meta = { migrate: () => ({ value: 'b', context: {} }) };
+        const src = machineOf({ id: 'c', version, meta, initial: 'a', states: { a: {}, ...states } });
+        return machineOf({ context: { amount: 0 }, on, invoke: { src } });
+      },
+    ],
+  ])('starts in an idle actor under %s', async (_, build) => {
+    const owner = await ownerWith(build({}));
+    await owner.failover(build({ b: { after: { 10: {} } } }));
+    expect(owner.rows.get('t/a')?.[1].dueMs).toBe(owner.wallMs + 10);
   });
 });

@@ -116,6 +116,7 @@ it.runIf(SOAK)(
     await client.actor('order', 'o-3').send({ type: 'SHIP' });
     await next('previous/', /version 2, 1 actor: .*\n {2}o-3\n/, 1);
     await next('--version 2', /^ID .*\no-3 .*\n$/);
+    await next('migrate', /```text\n(migrated .*?)```/s.exec(PAGE)?.[1] as string);
     await next('backup', '5 actors');
     await next('restore', '5 actors');
     await next('count', '\n5 actors');

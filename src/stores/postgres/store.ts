@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import {
   type ActorChange,
+  type ActorSummary,
   bytesOf,
   type MailboxCounts,
   type MessageQuery,
@@ -140,6 +141,7 @@ export class PostgresStore implements ActorStore {
   readonly #unmarked: { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
   readonly #messageReads: MessageRead[] = [];
+  #adoptions = 0;
   /** The clients whose highest request number has yet to be loaded from the database, by client id. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
   /**
@@ -167,6 +169,7 @@ export class PostgresStore implements ActorStore {
       this.#open.delete(name);
     },
     isFull: (name: string) => this.#host.isFull(name),
+    adoptions: () => this.#adoptions,
   };
 
   epochOf(name: string): string {
@@ -196,6 +199,7 @@ export class PostgresStore implements ActorStore {
     const { id } = this.#session;
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
+    this.#adoptions += 1;
     this.#clients.clear();
     this.#serialize(async () => {
       this.#timers = new DueTimers();
@@ -292,6 +296,36 @@ export class PostgresStore implements ActorStore {
       // Do not retry on failure, because the caller polls this method periodically.
       const rows = await this.#session.attempt(() => this.#session.read<ActorColumns>(text, values));
       if (rows !== undefined) done(rows.map(({ name, index }) => ({ name: fromText(name), index })));
+    });
+  }
+
+  active(...given: Parameters<ActorStore['active']>): void {
+    const [type, select, after, limit, done] = given;
+    const session = this.#session;
+    const groupsText = `
+      select summary, value, status, version from $schema.summaries
+      where type = $1 and status = 'active' group by summary, value, status, version having sum(count) > 0`;
+    const namesText = `
+      select a.name from unnest($1::text[]) g (summary), lateral (
+        select name from $schema.actor_rows
+        where summary = g.summary collate "C" and name > $2 and partition = any($3) order by name limit $4) a
+      order by a.name limit $4`;
+    const find = async () => {
+      type Group = ActorSummary & { readonly summary: string };
+      const groups = await session.database.read<Group>(groupsText, [toText(nameOf(type, ''))]);
+      const selected = groups
+        .filter(({ value, status, version }) =>
+          select({ value: fromText(value), status, version: fromText(version) }),
+        )
+        .map(({ summary }) => summary);
+      if (selected.length === 0) return [];
+      const held = this.#held.map(({ number }) => number);
+      return session.database.read<{ name: string }>(namesText, [selected, toText(after ?? ''), held, limit]);
+    };
+    session.run(async () => {
+      const rows = await session.attempt(find);
+      if (rows === undefined) session.timers.set('active actors', RETRY_MS, () => this.active(...given));
+      else done(rows.map(({ name }) => fromText(name)));
     });
   }
 

@@ -20,7 +20,7 @@ import {
   showActor,
   withUndelivered,
 } from '../../actors/reads.ts';
-import { nameOf } from '../../actors/record.ts';
+import { nameOf, splitName } from '../../actors/record.ts';
 import { showAsStored } from '../../actors/step.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
@@ -292,6 +292,12 @@ export class RaftActors implements ActorHooks {
       readMessages: (query, done) => unlessDamaged(() => done(tables.outbox.read(query))),
       dueTimers: (nowMs, limit, done) =>
         unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
+      active: (type, select, after, limit, done) =>
+        unlessDamaged(() => {
+          const prefix = nameOf(type, '');
+          const groups = tables.groups(prefix).filter((group) => group.status === 'active' && select(group));
+          done(tables.ids(prefix, groups, after && splitName(after)[1], limit).map((id) => prefix + id));
+        }),
       finished: (type, beforeMs, limit, done) =>
         unlessDamaged(() => {
           const groups = tables.groups(nameOf(type, '')).filter(({ status }) => status === 'done');

@@ -67,7 +67,7 @@ type Recorded = {
 };
 
 /** Steps with these causes run no event. */
-const SILENT = ['pause', 'resume', 'retry', 'discard', 'suspend', 'recover'];
+const SILENT = ['pause', 'resume', 'retry', 'discard', 'migrate', 'suspend', 'recover'];
 
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
 export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {

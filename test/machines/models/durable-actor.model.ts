@@ -22,6 +22,7 @@ const CAUSES: readonly DurableActorEvent[] = [
       'fire',
       'discard',
       'remove',
+      'migrate',
       'message',
       'timer',
       'invocation',
@@ -56,18 +57,28 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
   return ({ event, after, effects }) => {
     const { type } = event;
     const cause = running ?? type;
-    const isRequest = ['create', 'send', 'retry', 'pause', 'resume', 'replace', 'fire'].includes(cause);
+    const isRequest = ['create', 'send', 'retry', 'pause', 'resume', 'replace', 'fire', 'migrate'].includes(
+      cause,
+    );
     const said: string[] = [];
     if (running === null) {
       const runs = {
         absent: type === 'create' || (!isExplicit && (type === 'send' || type === 'message')),
-        active: ['send', 'message', 'timer', 'invocation', 'recover', 'resume', 'replace', 'fire'].includes(
-          type,
-        ),
-        paused: type === 'resume' || type === 'replace',
+        active: [
+          'send',
+          'message',
+          'timer',
+          'invocation',
+          'recover',
+          'resume',
+          'replace',
+          'fire',
+          'migrate',
+        ].includes(type),
+        paused: ['resume', 'replace', 'migrate'].includes(type),
         suspended:
           ['retry', 'resume', 'replace'].includes(type) || (event.type === 'recover' && event.isOutdated),
-        done: type === 'replace' || type === 'message',
+        done: ['replace', 'message', 'migrate'].includes(type),
       }[state];
       if (runs) [running, said[0]] = [type as CauseType, 'run'];
       else if (type === 'remove') [state, said[0]] = ['absent', 'erase'];
@@ -78,7 +89,7 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
       else if (type === 'message') said.push('hold');
     } else {
       running = null;
-      const staysPaused = state === 'paused' && cause === 'replace';
+      const staysPaused = state === 'paused' && (cause === 'replace' || cause === 'migrate');
       if (event.type === 'step.taken' && staysPaused && !event.isFinal) said.push('write', 'pause');
       else if (event.type === 'step.taken') [state, said[0]] = [event.isFinal ? 'done' : 'active', 'write'];
       else if (type === 'step.unknown') said.push('keep');
@@ -97,9 +108,9 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
-  // Five resting states for each input. A step begins with eight causes in active, two in paused, four in suspended, two
+  // Five resting states for each input. A step begins with nine causes in active, three in paused, four in suspended, three
   // in done, and three or one in absent.
-  worlds: [{ model, states: 2 * (5 + 8 + 2 + 4 + 2) + 3 + 1 }],
+  worlds: [{ model, states: 2 * (5 + 9 + 3 + 4 + 3) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
   equivalent: {

@@ -6,6 +6,7 @@ const FILES = [
   'server/history-and-lists',
   'server/repairs',
   'server/undelivered',
+  'server/deploys',
   'cli/actors',
   'server/authorization',
   'client/ref',

@@ -1,0 +1,114 @@
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect, it } from 'vitest';
+import { createMachine, fromPromise } from 'xstate';
+import { actorsCommand } from '../../src/cli/actors.ts';
+import { runCommand } from '../support/command.ts';
+import { ownNodes } from './own-nodes.ts';
+
+/** Deploys under running work. test/stores/postgres/conformance.test.ts runs this file on PostgreSQL, too. */
+
+const PATIENT = { timeout: 60_000 };
+const DAY = 86_400_000;
+
+it('a deploy gives no timer and no call to another transition, and check-upgrade says what it drops', async () => {
+  const calls: string[] = [];
+  const service = (name: string, isAnswering: boolean) =>
+    fromPromise(({ input, self }) => {
+      calls.push(`${name}(${input}) ${self.id}`);
+      return isAnswering ? Promise.resolve() : new Promise(() => {});
+    });
+  const charge = (isAnswering: boolean) => ({
+    src: service('charge', isAnswering),
+    input: 'card',
+    onDone: 'end',
+  });
+  const machineOf = (open: object) => createMachine({ initial: 'open', states: { open, end: {} } });
+  const remind = { actions: () => void calls.push('remind') };
+  const { client, urls, directory, restart } = await ownNodes({
+    order: machineOf({ after: { [DAY]: remind, [7 * DAY]: 'end' } }),
+    offer: machineOf({ after: { [3 * DAY]: 'end' } }),
+    payment: machineOf({ invoke: [charge(false)] }),
+  });
+  const [order, offer, payment] = [
+    client.actor('order', 'a'),
+    client.actor('offer', 'a'),
+    client.actor('payment', 'a'),
+  ];
+  for (const actor of [order, offer, payment]) await actor.create();
+  await expect.poll(() => calls, PATIENT).toHaveLength(1);
+  const [, deadline] = (await order.getSnapshot())?.timers ?? [];
+
+  symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
+  writeFileSync(
+    join(directory, 'next.mjs'),
+    `import { createMachine } from 'xstate';
+    const machineOf = (open) => createMachine({ initial: 'open', states: { open, end: {}, late: {} } });
+    export const order = machineOf({ after: { ${14 * DAY}: 'end' } });
+    export const offer = machineOf({ after: { ${3 * DAY}: 'late' } });
+    export const payment = machineOf({});`,
+  );
+  const { status, stdout } = await runCommand(
+    actorsCommand,
+    ['check-upgrade', 'next.mjs', '--via', urls[0] as string],
+    directory,
+  );
+  expect(status).toBe(1);
+  expect(stdout).toMatch(/^offer, 1 actor: it is unclear whether .* \(to end\) has become .* \(to late\)/m);
+  expect(stdout).toMatch(/^payment, 1 actor: the code no longer has its running invocation/m);
+  expect(stdout).toMatch(/^order, 1 actor: its timer "xstate.after.86400000.*" would be dropped\n {2}a\n/m);
+
+  await restart({
+    order: machineOf({ after: { [14 * DAY]: 'end' } }),
+    offer: machineOf({ after: { [2 * DAY]: remind, [4 * DAY]: 'end' } }),
+    payment: machineOf({ invoke: [{ src: service('audit', true), input: 'entry' }, charge(true)] }),
+  });
+  expect((await order.getSnapshot())?.timers).toEqual([
+    { ...deadline, event: expect.stringContaining(`${14 * DAY}`) },
+  ]);
+  expect((await offer.fire()).value).toBe('end');
+  await expect.poll(async () => (await payment.getSnapshot())?.value, PATIENT).toBe('end');
+  expect(calls).toEqual([calls[0], calls[0]]);
+});
+
+it('idle actors start the work that their migration adds, and "actors migrate" stores the others', async () => {
+  const keys = new Set<string>();
+  const { client, urls, restart } = await ownNodes({
+    order: createMachine({
+      version: '1',
+      initial: 'new',
+      states: { new: { on: { APPROVE: 'approved', END: 'end' } }, approved: {}, end: { type: 'final' } },
+    }),
+  });
+  const order = (id: string) => client.actor('order', id);
+  await Promise.all(Array.from({ length: 60 }, (_, id) => order(`o${id}`).send({ type: 'APPROVE' })));
+  await order('idle').create();
+  await order('done').send({ type: 'END' });
+  await order('paused').send({ type: 'APPROVE' });
+  await order('paused').pause();
+  const src = fromPromise(async ({ self }) => void keys.add(self.id));
+  const migrate = (old: { value: string }) => ({
+    ...old,
+    value: old.value === 'approved' ? 'charging' : old.value,
+  });
+  await restart({
+    order: createMachine({
+      version: '2',
+      meta: { migrate },
+      initial: 'new',
+      states: { new: {}, charging: { invoke: { src, onDone: 'paid' } }, paid: {}, end: { type: 'final' } },
+    }),
+  });
+  const count = async (filter: object) => (await client.actors('order', filter).count()).count;
+  await expect.poll(() => count({ state: 'paid' }), PATIENT).toBe(60);
+  expect([keys.size, await count({ version: '1' })]).toEqual([60, 3]);
+
+  const run = () => runCommand(actorsCommand, ['migrate', '--via', urls[0] as string]);
+  expect(await run()).toMatchObject({ status: 0, stdout: 'migrated 3 actors; 60 needed no migration\n' });
+  expect((await run()).stdout).toBe('migrated 0 actors; 63 needed no migration\n');
+  expect(await order('done').getSnapshot()).toMatchObject({ status: 'done', version: '2' });
+  expect(await order('paused').getSnapshot()).toMatchObject({ status: 'paused', value: 'charging' });
+  expect(keys.size).toBe(60);
+  await order('paused').resume();
+  await expect.poll(() => keys.size, PATIENT).toBe(61);
+});
