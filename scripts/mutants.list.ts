@@ -1281,6 +1281,22 @@ export const MUTANTS: readonly Mutant[] = [
     title: '',
   },
   {
+    name: 'any index counts as one that the client has seen',
+    file: 'src/server/disclosure.ts',
+    search: '(cursors?.hasSeen(since) ?? since.index > 0)',
+    replace: 'since.index > 0',
+    test: 'test/server/disclosure.test.ts',
+    title: 'on every route of the OpenAPI document',
+  },
+  {
+    name: 'stream replays a deleted actor to the reader of its successor',
+    file: 'src/server/disclosure.ts',
+    search: 'if (unseen !== null && index < unseen.first) return null;',
+    replace: '',
+    test: 'test/server/disclosure.test.ts',
+    title: 'on every route of the OpenAPI document',
+  },
+  {
     name: 'worker reads without a lease',
     file: 'src/stores/postgres/worker.ts',
     search: 'return this.#reader?.leaseHolds === true;',

@@ -50,6 +50,10 @@ export type ActorService = {
    * @throws HttpError 410 if the steps after that index have been discarded
    */
   watch(type: string, id: string, after: number | null): Promise<PreparedStream>;
+  /** Returns the index of the last deletion that a stream of the steps after `after` would send, or 0 if there is none. */
+  findDeletion(type: string, id: string, after: number): Promise<number>;
+  /** Returns a random text that all nodes of the cluster know, and no client. It is valid once the store has answered. */
+  secret(): string;
 };
 
 /**
@@ -71,7 +75,12 @@ export type ListOptions = {
 };
 
 /** A stream of the changes after `index`. It uses no resources until `open` is called. */
-export type PreparedStream = { readonly index: number; open(sink: ChangeSink): void };
+export type PreparedStream = {
+  readonly index: number;
+  open(sink: ChangeSink): void;
+  /** Returns the text with which a client resumes after an index. By default, that is the index itself. */
+  readonly cursorOf?: (index: number) => string;
+};
 
 /** Receives the changes of a watch stream. If a method returns false, the stream pauses until the `drain` event. */
 export type ChangeSink = {

@@ -14,14 +14,14 @@ import { AT_ONCE } from './watch.ts';
 export type Followed = {
   readonly type: string;
   readonly id: string;
-  /** The index after which its snapshots begin. */
-  readonly since: number;
+  /** The index after which its snapshots begin, or the cursor that a node has given for that index. */
+  readonly since: number | string;
   /** Called when the connection is made, and when it is lost. */
   readonly onConnection?: ((isConnected: boolean) => void) | undefined;
 };
 
 type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection'> & {
-  since: number;
+  since: Followed['since'];
   /** How many nodes in a row no longer had its snapshots. */
   misses: number;
   next(snapshot: Json): void;
@@ -30,7 +30,7 @@ type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection'> & {
 
 /** An event of `POST /actors`: a snapshot or a refusal for the actor at this place of the request. */
 type Line = { readonly actor: number } & (
-  | { readonly snapshot: { readonly index: number } }
+  | { readonly snapshot: { readonly index: number }; readonly cursor?: string }
   | { readonly status: number; readonly error: Json }
 );
 
@@ -137,9 +137,9 @@ class SharedStream {
     const served = () => asked.filter((watcher) => this.#watchers.has(watcher) && !failed.has(watcher));
     const onEvent = ({ data, reached }: { readonly [name: string]: string | undefined }) => {
       if (reached !== undefined) {
-        const [actor, index] = reached.split(' ').map(Number) as [number, number];
-        const watcher = asked[actor];
-        if (watcher !== undefined && index > watcher.since) watcher.since = index;
+        const [actor, cursor = ''] = reached.split(' ');
+        const watcher = asked[Number(actor)];
+        if (watcher !== undefined && Number(cursor) > Number(watcher.since)) watcher.since = cursor;
       }
       const line = data === undefined ? null : (JSON.parse(data) as Line);
       // The refusals come first.
@@ -154,7 +154,7 @@ class SharedStream {
       const watcher = asked[line?.actor ?? -1];
       if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
       if ('snapshot' in line) {
-        watcher.since = line.snapshot.index;
+        watcher.since = line.cursor ?? line.snapshot.index;
         return watcher.next(line.snapshot);
       }
       if (line.status === 410 && watcher.misses + 1 < this.#connection.urls.length) {

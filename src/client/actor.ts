@@ -91,7 +91,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
       found = await read();
       if (found.snapshot === undefined && failure !== undefined) throw failure;
     }
-    const { snapshot, index } = found;
+    const { snapshot, since } = found;
     if (snapshot === undefined) {
       const details = { type: 'ref', key: target.key, status: 404, node: undefined, attempts: 1 };
       const reason = 'the actor does not exist; ref({ input }) creates it';
@@ -103,7 +103,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         name: target.key,
         send: (event, options) => this.send(event as never, options),
         changes: (onConnection) =>
-          skippingGaps<M>(connection, target, { since: index, onConnection }, snapshot.index).pipe(
+          skippingGaps<M>(connection, target, { since, onConnection }, snapshot.index).pipe(
             takeUntil(aborts(this.#signal, connection.closed)),
           ),
       },
@@ -273,16 +273,22 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 }
 
-/** The snapshot of an actor, the index at which it was read, and whether a missing one needs explicit creation. */
+/** The snapshot of an actor, where its stream begins, and whether a missing one needs explicit creation. */
 async function readActor<M extends AnyStateMachine>(
   connection: Connection,
   { key, path }: Target,
   options: ReadOptions,
-): Promise<{ snapshot: ExplainedSnapshot<M> | undefined; index: number; isExplicit: boolean }> {
-  const { status, body, index } = await read(connection, { key, path, type: 'getSnapshot' }, options);
+): Promise<{
+  snapshot: ExplainedSnapshot<M> | undefined;
+  index: number;
+  since: Cursor['since'];
+  isExplicit: boolean;
+}> {
+  const { status, body, index, cursor } = await read(connection, { key, path, type: 'getSnapshot' }, options);
   return {
     snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never),
     index,
+    since: cursor ?? index,
     isExplicit: (body as { readonly creation?: string } | null)?.creation === 'explicit',
   };
 }
@@ -318,8 +324,8 @@ function snapshotsOf<M extends AnyStateMachine>(
   return abortable((signal) =>
     readActor<M>(connection, target, { signal, consistency: 'linearizable' }),
   ).pipe(
-    concatMap(({ snapshot, index }) => {
-      const changes = changesOf<M>(connection, target, { since: index }, demand);
+    concatMap(({ snapshot, since }) => {
+      const changes = changesOf<M>(connection, target, { since }, demand);
       return snapshot === undefined ? changes : changes.pipe(startWith(snapshot));
     }),
   );
@@ -348,12 +354,12 @@ function skippingGaps<M extends AnyStateMachine>(
     catchError((error) => {
       if (error?.status !== 410) throw error;
       return present.pipe(
-        concatMap(({ snapshot, index }) => {
+        concatMap(({ snapshot, index, since }) => {
           if (snapshot === undefined)
             return of(
               new ActorSnapshot<M>({ value: null, context: null, status: 'stopped', index } as never),
             );
-          const later = skippingGaps<M>(connection, target, { ...cursor, since: index }, snapshot.index);
+          const later = skippingGaps<M>(connection, target, { ...cursor, since }, snapshot.index);
           return snapshot.index === last ? later : later.pipe(startWith(snapshot));
         }),
       );

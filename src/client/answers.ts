@@ -17,6 +17,8 @@ export type Reply = {
   readonly body: Json;
   /** The index of the log at which the request was applied or read. */
   readonly index: number;
+  /** Where a stream of the actor can begin: `index`, with a signature if the node has an `authorize` hook. */
+  readonly cursor?: string | undefined;
   /** The index of the key's latest write, from the header `ETag`; 0 without one. */
   readonly written: number;
   /** `lww` or `vv` from the conflict store, which has no indexes: they are 0. Null from other stores. */
@@ -79,7 +81,14 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
   }
   // A proxy that compresses answers puts W/ before the tag.
   const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
-  return { status, body, index, written: Number(written), mode };
+  return {
+    status,
+    body,
+    index,
+    cursor: header('actorum-cursor') ?? undefined,
+    written: Number(written),
+    mode,
+  };
 }
 
 /** Interprets an answer with an error status, from a node or from a proxy before it. */

@@ -30,36 +30,36 @@ const OPENING_MS = 10_000;
 /**
  * Follows a stream of events. When it breaks, it continues after the last event at any node that answers, for as long as
  * that takes.
- * @param after the index after which the events begin
+ * @param after the index or cursor after which the events begin
  * @returns the events. They fail with `RequestFailed` when the nodes refuse the request; with status 410 when the nodes no
  *   longer have the events.
  */
 export function follow(
   connection: Connection,
   request: Request,
-  after: number,
+  after: number | string,
   demand: Demand,
 ): Observable<StreamEvent> {
   return defer(() => {
     // Streams are long. So each chooses its own node, and they spread over the cluster.
     const nodes = new Nodes(connection.urls);
-    /** Nodes that no longer have the events after `index`. */
+    /** Nodes that no longer have the events after `cursor`. */
     const without = new Set<string>();
-    let index = after;
+    let cursor = String(after);
     let attempts = 0;
     const attempt = (node: ClusterNode) => {
-      const [startedAtMs, before] = [nowMs(), index];
+      const [startedAtMs, before] = [nowMs(), cursor];
       attempts += 1;
-      const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': String(index) };
+      const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': cursor };
       return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
         mergeMap(({ id, data }) => {
           // Events without data show how far the stream is. Libraries for server-sent events hide them.
-          if (id !== undefined) index = Number(id);
-          return data === undefined ? [] : [{ index, data }];
+          if (id !== undefined) cursor = id;
+          return data === undefined ? [] : [{ index: Number.parseInt(cursor, 10), data }];
         }),
         catchError((error) => {
           const { reason, status, isTransient } = failureOf(request, error);
-          if (index > before) {
+          if (Number(cursor) > Number(before)) {
             nodes.answered(node);
             without.clear();
           }

@@ -55,6 +55,11 @@ export class ClusterIdentity {
     if (number !== 0 && this.#id?.includes('.') === false) this.#learn(withRandomPart(this.#id, number));
   }
 
+  /** The cluster id; empty while it is unknown. */
+  get id(): string {
+    return this.#id ?? '';
+  }
+
   /** Whether the node has learnt which cluster it belongs to. */
   get isKnown(): boolean {
     return this.#id !== null;

@@ -60,6 +60,10 @@ export class Member implements NodeCore {
     this.replica.start();
   }
 
+  get clusterId(): string {
+    return this.#identity.id;
+  }
+
   get answers(): Replica['answers'] {
     return this.replica.answers;
   }

@@ -1,23 +1,21 @@
 import type { AnyStateMachine } from 'xstate';
 import { headOf } from '../../machines/durable/changes.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
-import { ERROR } from '../../machines/operations.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/actor-types.ts';
-import { HttpError } from '../actors/errors.ts';
 import { resolveNodes } from '../actors/xstate-internals.ts';
 import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
-import { hookFailed, type Limited } from './authorization.ts';
+import type { Limit } from './authorization.ts';
 
-/** Formats actor snapshots for clients. Every snapshot passes through `formatSnapshot` before it leaves a node. */
+/** Formats actor snapshots for clients. disclosure.ts decides who gets which. */
 
-export type Audience = {
+type Audience = {
   /**
    * The actor's machine if the client accepts `RICH_JSON`, a response format that also includes value types and the
    * state's tags and meta. Null if the client accepts only plain JSON.
    */
   readonly machine: AnyStateMachine | null;
-  readonly limited: Limited | null;
+  readonly limit: Limit | null;
 };
 
 /**
@@ -27,12 +25,12 @@ export type Audience = {
  * @param hasTakes whether `text` already has the field `takes`, which lists the event types that the actor accepts
  */
 export function formatSnapshot(
-  { machine, limited }: Audience,
+  { machine, limit }: Audience,
   text: string,
   view?: string,
   hasTakes = false,
 ): string {
-  const shown = limited === null ? text : limitSnapshot(text, limited);
+  const shown = limit === null ? text : limitSnapshot(text, limit);
   if (machine === null) return withoutTypes(shown);
   const { value, status } = headOf(view ?? `{${text.slice(text.indexOf(',') + 1)}`);
   const state = describeState(machine, value);
@@ -77,18 +75,13 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor has failed';
 
-function limitSnapshot(text: string, { context: select, show = [] }: Limited): string {
+function limitSnapshot(text: string, { context, show }: Limit): string {
   const all = revive(JSON.parse(text));
   const hasDetails = show.includes('details');
   const shown = hasDetails ? { ...all } : Object.fromEntries(PUBLIC_FIELDS.map((name) => [name, all[name]]));
   const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
     isWhole ? event : { type: event.type };
-  try {
-    shown.context = all.context === null ? null : (select(all.context) ?? {});
-    if (shown.context instanceof Promise) throw new Error('`context` must not return a promise');
-  } catch (error) {
-    throw hookFailed(error, ERROR.crash);
-  }
+  shown.context = revive(JSON.parse(context)).context;
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
   // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.
@@ -109,13 +102,4 @@ function limitSnapshot(text: string, { context: select, show = [] }: Limited): s
       `,"emitted":[${all.emitted.map((one: never) => eventText(one, show.includes('emitted')))}]`,
   ];
   return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
-}
-
-/**
- * Replaces the message of a 409 error with a generic one if the client has limited access. The original message may
- * quote an error thrown by the actor's code.
- */
-export function limitRefusal(error: HttpError, title: string, limited: Limited | null): HttpError {
-  if (limited === null || limited.show?.includes('details') || error.status !== 409) return error;
-  return new HttpError(409, error.code, `${title} refuses this request`, error.headers, error.details);
 }

@@ -1,4 +1,3 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import type { AnyEventObject } from 'xstate';
 import {
   type ActorOperation,
@@ -11,12 +10,11 @@ import type { ActorService } from '../actors/actor-service.ts';
 import { type ActorType, knowsEvent } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { buildUnknownEventError } from '../actors/reads.ts';
-import { answerText, DELETED_VIEW, nameOf, viewText } from '../actors/record.ts';
+import { answerText, nameOf } from '../actors/record.ts';
 import { type Schemas, type Validated, validate, validateEvent } from '../actors/schemas.ts';
-import { revive } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
-import { type Audience, formatSnapshot, limitRefusal } from './actor-answers.ts';
-import { type Ask, type AuthorizedSnapshot, type Grant, isDenial, type Question } from './authorization.ts';
+import type { Question } from './authorization.ts';
+import { type Caller, Permission, showOutcome, showRefusal } from './disclosure.ts';
 import { checkKey, scopeNumberedKey } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
@@ -30,16 +28,6 @@ const MAX_EVENT_LENGTH = 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
 
-export type Caller = {
-  readonly actors: ActorService;
-  /** Calls the `authorize` hook; null if no hook applies to this caller. */
-  readonly ask: Ask | null;
-  /** Whether the caller accepts `RICH_JSON`, which preserves dates, maps and similar values. */
-  readonly isRich: boolean;
-  /** The HTTP request headers; null for an in-process call through `startNode`. */
-  readonly headers: IncomingHttpHeaders | null;
-};
-
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
   (
@@ -52,10 +40,13 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
 
 /**
  * Validates, authorizes and executes a write request for one actor.
- * @returns the log index of the write, and the JSON response body
+ * @returns the log index of the write, the JSON response body, and a cursor as in `ActorRead`
  * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
  */
-export async function callActor(caller: Caller, given: ActorCall): Promise<{ index: number; body: string }> {
+export async function callActor(
+  caller: Caller,
+  given: ActorCall,
+): Promise<{ index: number; body: string; cursor?: string | undefined }> {
   const { actors, ask } = caller;
   const type = actors.types.get(given.actor) ?? (await throwUnknownType(caller, given.actor));
   if (typeof given.id !== 'string') throw malformed(`the id is ${typeof given.id}; it must be a string`);
@@ -65,7 +56,7 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   let call = type.schemas === null ? given : await validateCall(actors, type, given);
   const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
   const text = field in call ? encodeField(actors, call[field as keyof ActorCall], field) : null;
-  let limited = ask === null ? null : (await ask(buildQuestion(call))).limited;
+  if (ask !== null) await ask(buildQuestion(call));
   if (ask !== null && call.once !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
     call = { ...call, once: encodeIdempotencyKey(key) };
@@ -83,42 +74,10 @@ export async function callActor(caller: Caller, given: ActorCall): Promise<{ ind
   const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
     actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
   );
-  if (index === null || outcome.type === 'error')
-    throw limitRefusal(failure(outcome), `${call.actor} ${call.id}`, limited);
+  const read = new Permission(caller, 'read', type, call.id);
+  if (index === null || outcome.type === 'error') throw await showRefusal(read, failure(outcome));
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
-  let { view } = outcome;
-  if (outcome.isPresent && ask !== null && view !== DELETED_VIEW) {
-    // A retried request may return the actor's current state instead of the original response. The actor may belong to
-    // another user by now, so check that the caller may read that state.
-    const grant = await authorizeSnapshot(caller, { action: 'read', type: call.actor, id: call.id }, view);
-    if (grant === null) view = viewText(null, 'active', 'null');
-    else limited = grant.limited ?? limited;
-  }
-  const answer = answerText(index, view, 'emitted', outcome.emitted);
-  return {
-    index,
-    body: formatSnapshot({ machine: caller.isRich ? type.machine : null, limited }, answer, view),
-  };
-}
-
-/**
- * Calls the `authorize` hook, and makes its `snapshot()` return the given snapshot instead of the
- * actor's current state.
- * @param text the snapshot as JSON, with the fields `value`, `status` and `context`
- * @returns null if the hook denies access
- */
-export async function authorizeSnapshot(
-  { ask }: Caller,
-  question: Question,
-  text: string,
-): Promise<Grant | null> {
-  const { value, status, context } = revive(JSON.parse(text));
-  try {
-    return await (ask as Ask)(question, { value, status, context });
-  } catch (error) {
-    if (isDenial(error)) return null;
-    throw error;
-  }
+  return { index, ...(await showOutcome(read, index, outcome)) };
 }
 
 function buildQuestion(call: ActorCall): Question {
@@ -130,17 +89,24 @@ function buildQuestion(call: ActorCall): Question {
 }
 
 /**
- * Checks that the actor type exists, and that the `authorize` hook allows the action.
+ * Returns the actor type with this name.
+ * @throws HttpError 404 for an unknown type
+ */
+export async function requireType(caller: Caller, name: string): Promise<ActorType> {
+  return caller.actors.types.get(name) ?? throwUnknownType(caller, name);
+}
+
+/**
+ * Checks that the actor type exists, and that the `authorize` hook allows the action on the actor.
  * @throws HttpError 401 or 403 if the hook denies it, and 404 for an unknown actor type
  */
 export async function admit(
   caller: Caller,
-  question: Question & { readonly type: string },
-): Promise<{ readonly type: ActorType; readonly audience: Audience; readonly dependsOnActor: boolean }> {
-  const type = caller.actors.types.get(question.type) ?? (await throwUnknownType(caller, question.type));
-  if ('id' in question) checkKey(question.id, 'id');
-  const { limited = null, dependsOnActor = false } = caller.ask === null ? {} : await caller.ask(question);
-  return { type, audience: { machine: caller.isRich ? type.machine : null, limited }, dependsOnActor };
+  action: 'read' | 'history',
+  type: string,
+  id: string,
+): Promise<Permission> {
+  return new Permission(caller, action, await requireType(caller, type), checkKey(id, 'id')).check();
 }
 
 /**
@@ -163,58 +129,35 @@ async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<
   throw new HttpError(404, ERROR.keyDoesNotExist, problem);
 }
 
-/**
- * Reads an actor's snapshot, including its timers, invocations and accepted event types.
- * @returns `text`, the snapshot as JSON, or null if the actor does not exist; `written`, the log index of the actor's
- *   last write; `index`, the log index at which the read was served; and `absent`, the fields for the error if it
- *   does not exist
- */
-export async function readActor(
-  caller: Caller,
-  type: string,
-  id: string,
-  seen: number | null,
-): Promise<{
+export type ActorRead = {
+  /** The snapshot as JSON, or null if the actor does not exist. */
   readonly text: string | null;
+  /** The log index of the actor's last write. */
   readonly written: number;
+  /** The log index at which the read was served. */
   readonly index: number;
+  /** The signed form of `index`; undefined if no `authorize` hook applies. */
+  readonly cursor: string | undefined;
+  /** The fields for the error if the actor does not exist. */
   readonly absent?: object;
-}> {
-  const { audience, dependsOnActor } = await admit(caller, { action: 'read', type, id });
-  const {
-    view,
-    takes,
-    details,
-    undelivered = '',
-    written = 0,
-    index,
-  } = await readOrFail(caller.actors, type, id, seen);
-  // The hook has no snapshot to judge by, so its callers do not get the dead letters of a missing actor.
-  if (view === null)
-    return { text: null, written, index, absent: caller.ask === null ? JSON.parse(`{${undelivered}}`) : {} };
-  // The actor may have changed since the `authorize` hook saw it, so call the hook again with the snapshot that is
-  // actually returned.
-  const { limited } = dependsOnActor
-    ? await (caller.ask as Ask)({ action: 'read', type, id }, revive(JSON.parse(view)))
-    : audience;
+};
+
+/** Reads an actor's snapshot, including its timers, invocations and accepted event types. */
+export async function readActor(read: Permission, seen: number | null): Promise<ActorRead> {
+  const found = await readOrFail(read.caller.actors, read.type.name, read.id, seen);
+  const { view, takes, details, undelivered = '', written = 0, index } = found;
   const fields = [JSON.stringify(takes), details, undelivered].filter(Boolean).join();
-  const text = formatSnapshot(
-    { ...audience, limited },
-    answerText(written, view, 'takes', fields),
-    view,
-    true,
-  );
-  return { text, written, index };
+  const text =
+    view && (await read.show({ text: answerText(written, view, 'takes', fields), view, hasTakes: true }));
+  const cursor = (await read.openCursors())?.issue(index, written || index);
+  // The hook has no snapshot to judge by, so its callers do not get the dead letters of a missing actor.
+  const absent = view === null && read.caller.ask === null ? JSON.parse(`{${undelivered}}`) : {};
+  return { text, written, index, cursor, absent };
 }
 
-/** Reads an actor's current state. This implements the `snapshot()` function that the `authorize` hook receives. */
-export async function readSnapshot(
-  actors: ActorService,
-  type: string,
-  id: string,
-): Promise<AuthorizedSnapshot | undefined> {
-  const { view } = await readOrFail(actors, type, id, null);
-  return view === null ? undefined : revive(JSON.parse(view));
+/** Reads the JSON of an actor's current state, for the `snapshot()` function of the `authorize` hook. */
+export async function readView(actors: ActorService, type: string, id: string): Promise<string | null> {
+  return (await readOrFail(actors, type, id, null)).view;
 }
 
 async function readOrFail(actors: ActorService, type: string, id: string, seen: number | null) {

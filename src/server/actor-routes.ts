@@ -10,19 +10,19 @@ import { RICH_JSON, revive } from '../client/values.ts';
 import { wallMs, yieldToEventLoop } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
-import { formatSnapshot } from './actor-answers.ts';
 import {
   type ActorCall,
   admit,
-  authorizeSnapshot,
-  type Caller,
   callActor,
   checkState,
   checkStatus,
   readActor,
+  requireType,
 } from './actor-calls.ts';
 import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 import { isDenial } from './authorization.ts';
+import { Cursors } from './cursors.ts';
+import { type Caller, unlessDenied } from './disclosure.ts';
 import {
   etag,
   parseIdempotencyHeaders,
@@ -53,12 +53,17 @@ const SCAN_PAGE_SIZE = 1000;
 
 export function addActorRoutes(routes: RouteContext): void {
   const { actors } = routes;
-  const buildCaller = (request: FastifyRequest): Caller => ({
-    actors,
-    ask: routes.bindHook(request),
-    isRich: request.headers.accept?.includes(RICH_JSON) === true,
-    headers: request.headers,
-  });
+  const cursors = new Cursors(() => actors.secret());
+  const buildCaller = (request: FastifyRequest): Caller => {
+    const ask = routes.bindHook(request);
+    return {
+      actors,
+      ask,
+      openCursors: ask && ((name) => cursors.open(request.raw, name)),
+      isRich: request.headers.accept?.includes(RICH_JSON) === true,
+      headers: request.headers,
+    };
+  };
   addClientResource(routes, `${PREFIX}:type/*`, {
     GET: (request, reply) => {
       const caller = buildCaller(request);
@@ -66,7 +71,7 @@ export function addActorRoutes(routes: RouteContext): void {
       const { actor, id } = parseTarget(request);
       const isStream = wantsEvents(request);
       const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
-      if (isStream) return watch(routes, request, reply, (after) => prepareActor(caller, actor, id, after));
+      if (isStream) return watch(routes, request, reply, (since) => prepareActor(caller, actor, id, since));
       if (Object.keys(query).some((name) => name !== 'since'))
         return waitFor(caller, actor, id, query, reply);
       return read(caller, actor, id, request, reply);
@@ -176,11 +181,12 @@ async function change(
   reply: FastifyReply,
 ): Promise<string> {
   parseQuery(request, []);
-  const { index, body } = await callActor(
+  const { index, body, cursor } = await callActor(
     caller,
     withConditions(call, parseCondition(request), parseIdempotencyHeaders(request)),
   );
   reply.header('actorum-index', index).type(JSON_TYPE);
+  if (cursor !== undefined) reply.header('actorum-cursor', cursor);
   if (call.type !== 'remove') reply.header('etag', etag(index));
   if (call.type === 'create') reply.code(201);
   return body;
@@ -193,8 +199,13 @@ async function read(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<string> {
-  const { text, written, index, absent } = await readActor(caller, actor, id, parseSeenIndex(request));
+  const seen = parseSeenIndex(request);
+  const { text, written, index, cursor, absent } = await readActor(
+    await admit(caller, 'read', actor, id),
+    seen,
+  );
   reply.header('actorum-index', index);
+  if (cursor !== undefined) reply.header('actorum-cursor', cursor);
   if (text === null) {
     const details = caller.actors.types.get(actor)?.isExplicit ? { creation: 'explicit' } : {};
     throw new HttpError(
@@ -220,22 +231,17 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const { actor, id } = parseTarget(request, 'history');
   const after = parseIndex(parseQuery(request, QUERIES.history).after, 'after') ?? 0;
   const { limit } = parsePage(request);
-  const question = { action: 'history', type: actor, id } as const;
-  const { audience, dependsOnActor } = await admit(caller, question);
+  const permission = await admit(caller, 'history', actor, id);
   const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  // Authorize each history entry separately, because the actor may have belonged to another user when the entry was
-  // written.
-  const grants = dependsOnActor
-    ? await Promise.all(items.map(({ step }) => authorizeSnapshot(caller, question, step.view)))
-    : items.map(() => audience);
-  const texts = items.flatMap(({ index: at, step }, position) => {
-    const grant = grants[position];
-    return grant
-      ? formatSnapshot({ ...audience, limited: grant.limited }, formatHistoryItem(at, step), step.view)
-      : [];
-  });
+  // The hook may deny single steps, because the actor may have belonged to another user when they were written.
+  const shown = await Promise.all(
+    items.map(({ index: at, step }) =>
+      unlessDenied(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
+    ),
+  );
+  const texts = shown.filter((text) => text !== null);
   return formatPage(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
 }
 
@@ -292,7 +298,7 @@ async function listReadable(
     ask({ action: 'read', type, id }).then(
       // `withRows` returns each actor's raw database row, which cannot be redacted. In that case, omit actors that the
       // caller may see only in part.
-      ({ limited }) => limited === null || !options.withRows,
+      ({ limit }) => limit === null || !options.withRows,
       (error) => (isDenial(error) ? false : Promise.reject(error)),
     );
   for (let { after, limit } = options; ; limit = SCAN_PAGE_SIZE) {
@@ -321,7 +327,8 @@ async function list(
   const { limit, after: given } = parsePage(request);
   const { filter, after, buildCursor } = parseSelection(query, given);
   const seen = parseSeenIndex(request);
-  await admit(caller, { action: isCount ? 'count' : 'list', type });
+  await requireType(caller, type);
+  await caller.ask?.({ action: isCount ? 'count' : 'list', type });
   if (!isCount) {
     if (isStored) {
       routes.authorize(request, 'read');
@@ -347,7 +354,8 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const actor = readType(request);
   const query = parseQuery(request, QUERIES.bulk);
   const { limit, after: given } = parsePage(request);
-  await admit(caller, { action: 'list', type: actor });
+  await requireType(caller, actor);
+  await caller.ask?.({ action: 'list', type: actor });
   const body = parseRichBody(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };
   const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
@@ -380,7 +388,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const results = await Promise.allSettled(
     page.map(({ id, index }) =>
       callActor(
-        { ...caller, isRich: false, headers: null },
+        { ...caller, openCursors: null, isRich: false, headers: null },
         buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
       ),
     ),

@@ -1,16 +1,17 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { headOf } from '../../machines/durable/changes.ts';
 import { ERROR } from '../../machines/operations.ts';
-import type { ChangeSink } from '../actors/actor-service.ts';
+import type { ChangeSink, PreparedStream } from '../actors/actor-service.ts';
 import { type ActorType, listStates } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { isActiveIn } from '../actors/migration.ts';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { isCount, isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
-import { describeState, formatSnapshot } from './actor-answers.ts';
-import { admit, authorizeSnapshot, type Caller, checkStatus, readActor } from './actor-calls.ts';
-import { checkKey, etag, parseIndex, parseJsonBody } from './headers.ts';
+import { describeState } from './actor-answers.ts';
+import { admit, checkStatus, readActor } from './actor-calls.ts';
+import { type Caller, isDeletion, type Permission, StreamDisclosure } from './disclosure.ts';
+import { type Cursor, etag, parseCursor, parseJsonBody } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 import { beginEvents } from './route-helpers.ts';
 
@@ -19,84 +20,79 @@ import { beginEvents } from './route-helpers.ts';
 /** How often an open stream is authorized again, in case the user's session has ended. */
 const RECHECK_MS = 60_000;
 
-/**
- * A sink with an optional `fail` method that reports an error to the client. Without it, errors just end the stream.
- */
-type ActorSink = ChangeSink & { fail?(error: unknown): void };
+type ActorSink = ChangeSink & {
+  /** Reports an error to the client. Without this method, an error just ends the stream. */
+  fail?(error: unknown): void;
+  /** Calls `decide` when the client can take its result. Without this method, that is at once. */
+  schedule?(decide: () => Promise<void>): void;
+};
+
+type ActorStream = Required<Omit<PreparedStream, 'open'>> & { open(sink: ActorSink): void };
 
 /**
- * Prepares a stream of an actor's snapshots. The `authorize` hook decides which snapshots the client sees, and which
- * parts of each.
- * @throws HttpError if the client may not read the actor, or the snapshots since index `after` are no longer stored
+ * Prepares a stream of an actor's snapshots. `StreamDisclosure` decides which of them the client sees.
+ * @throws HttpError if the client may not read the actor, or the snapshots after `since` are no longer stored
  */
 export async function prepareActor(
   caller: Caller,
   type: string,
   id: string,
-  after: number | null,
-): Promise<{ readonly index: number; open(sink: ActorSink): void }> {
-  const question = { action: 'read', type, id } as const;
-  const admitted = await admit(caller, question);
-  const { index, open } = await caller.actors.watch(type, id, after);
-  const { ask } = caller;
+  since: Cursor | null,
+): Promise<ActorStream> {
+  return prepareAdmitted(await admit(caller, 'read', type, id), since);
+}
+
+async function prepareAdmitted(read: Permission, since: Cursor | null): Promise<ActorStream> {
+  const [{ index, open }, disclosure] = await StreamDisclosure.open(read, since);
   return {
     index,
-    open(sink) {
-      let { audience, dependsOnActor } = admitted;
-      let checkedMs = monotonicMs();
-      let isDeciding = false;
-      let resume = () => {};
-      let hasFailed = false;
-      const fail = (error: unknown) => {
-        if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
-        hasFailed = true;
-        return false;
-      };
-      const show = (at: number, data: string, to = audience) => {
-        try {
-          return !hasFailed && sink.change(at, formatSnapshot(to, data));
-        } catch (error) {
-          return fail(error);
-        }
-      };
-      const recheck = async () => {
-        checkedMs = monotonicMs();
-        ({ audience, dependsOnActor } = await admit(caller, question));
-      };
-      // Authorizes the stream again if `RECHECK_MS` has passed. This runs on changes as well as on keep-alives, because
-      // a slow client gets no keep-alives.
-      const recheckIfDue = () => {
-        if (ask !== null && monotonicMs() - checkedMs >= RECHECK_MS) recheck().catch(fail);
-      };
-      /** Authorizes one snapshot, and sends it if allowed. The stream is paused until the `authorize` hook returns. */
-      const decide = async (at: number, data: string) => {
-        const isDeleted = parseHead(data).value === null;
-        const grant = isDeleted ? audience : await authorizeSnapshot(caller, question, data);
-        if (grant === null) await recheck();
+    cursorOf: (at) => disclosure.cursorOf(at),
+    open: (sink) => open(filterSink(sink, read, disclosure)),
+  };
+}
+
+/** Returns a sink that passes on to `sink` what the client may see. It pauses the stream while the hook decides. */
+function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): ChangeSink {
+  const { schedule = (decide) => void decide() } = sink;
+  let checkedMs = monotonicMs();
+  let isDeciding = false;
+  let hasFailed = false;
+  let resume = () => {};
+  const fail = (error: unknown) => {
+    if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
+    hasFailed = true;
+  };
+  const send = (at: number, text: string | null) => !hasFailed && (text === null || sink.change(at, text));
+  // This runs on changes as well as on keep-alives, because a slow client gets no keep-alives.
+  const recheckIfDue = () => {
+    if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
+    checkedMs = monotonicMs();
+    read.check().catch(fail);
+  };
+  return {
+    change(at, data) {
+      recheckIfDue();
+      const decision = disclosure.decide(at, data);
+      if (typeof decision !== 'function') return send(at, decision);
+      isDeciding = true;
+      const finish = (text: string | null) => {
         isDeciding = false;
-        if (grant === null || show(at, data, { ...audience, limited: grant.limited })) resume();
+        if (send(at, text)) resume();
       };
-      open({
-        change(at, data) {
-          recheckIfDue();
-          if (!dependsOnActor) return show(at, data);
-          isDeciding = true;
-          decide(at, data).catch(fail);
-          return false;
-        },
-        progress(at) {
-          recheckIfDue();
-          return !hasFailed && sink.progress(at);
-        },
-        on(event, listener) {
-          if (event === 'close') return sink.on(event, listener);
-          resume = listener;
-          return sink.on(event, () => isDeciding || listener());
-        },
-        end: () => sink.end(),
-        destroy: () => sink.destroy(),
-      });
+      schedule(() => decision().then(finish).catch(fail));
+      return false;
     },
+    progress(at) {
+      recheckIfDue();
+      return !hasFailed && sink.progress(at);
+    },
+    on(event, listener) {
+      if (event === 'close') return sink.on(event, listener);
+      resume = listener;
+      return sink.on(event, () => isDeciding || listener());
+    },
+    end: () => sink.end(),
+    destroy: () => sink.destroy(),
   };
 }
 
@@ -112,6 +108,38 @@ export const MAX_WATCHED = 1000;
  * watched actor may still write one snapshot after the buffer has signalled backpressure.
  */
 const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
+/** How many snapshots of one response the `authorize` hook decides at a time. Each may be 12 MB. */
+const MAX_DECIDING = 16;
+
+/** Lets the actors of one response take turns while its client is slow, or while the hook is busy. */
+class Turns {
+  /** True from a write that has filled the response's buffer until its `drain`. */
+  isFull = false;
+  /** What to do when there is room again, in FIFO order. */
+  readonly waiting = new Set<() => void>();
+  #deciding = 0;
+
+  get hasRoom(): boolean {
+    return !this.isFull && this.#deciding < MAX_DECIDING;
+  }
+
+  schedule(decide: () => Promise<void>): void {
+    if (!this.hasRoom) return void this.waiting.add(() => this.schedule(decide));
+    this.#deciding += 1;
+    void decide().finally(() => {
+      this.#deciding -= 1;
+      this.advance();
+    });
+  }
+
+  advance(): void {
+    for (const next of this.waiting) {
+      if (!this.hasRoom) return;
+      this.waiting.delete(next);
+      next();
+    }
+  }
+}
 
 /**
  * Handles `POST /actors`: watches many actors over one stream of server-sent events. The client can give a separate
@@ -126,7 +154,7 @@ export async function watchMany(
   const toHttpError = (error: unknown) => routes.toHttpError(error, request, reply);
   const streams = await Promise.all(
     parseWatchedActors(request).map(({ type, id, since }) =>
-      prepareActor(caller, type, id, since ?? null).catch((error) => {
+      prepareActor(caller, type, id, since).catch((error) => {
         // On overload or an outage, fail the whole request, so that the client tries another node. Any other error is
         // reported for this actor only.
         if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
@@ -136,11 +164,9 @@ export async function watchMany(
   );
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
-  /** The resume callbacks of the actor streams that are paused until the response drains, in FIFO order. */
-  const blocked = new Set<() => void>();
+  const turns = new Turns();
   /** Maps each watched actor's position in the request to the callback that closes its stream. */
   const closers = new Map<number, () => void>();
-  let isFull = false;
   const closeAll = () => {
     for (const close of closers.values()) close();
     closers.clear();
@@ -150,13 +176,13 @@ export async function watchMany(
       response.destroy();
       closeAll();
     }
-    if (response.destroyed || response.writableEnded || !response.write(text)) isFull = true;
+    if (response.destroyed || response.writableEnded || !response.write(text)) turns.isFull = true;
   };
   const refuse = (actor: number, { status, body }: HttpError) =>
     write(`data: ${JSON.stringify({ actor, status, error: body })}\n\n`);
   response.on('drain', () => {
-    isFull = false;
-    for (const resume of [...blocked]) if (!isFull && blocked.delete(resume)) resume();
+    turns.isFull = false;
+    turns.advance();
   });
   response.on('close', closeAll);
   for (const [actor, stream] of streams.entries()) {
@@ -170,8 +196,8 @@ export async function watchMany(
     const resume = () => onDrain();
     const offer = (text: string | null) => {
       if (text !== null) write(text);
-      if (isFull) blocked.add(resume);
-      return !isFull;
+      if (!turns.hasRoom) turns.waiting.add(resume);
+      return turns.hasRoom;
     };
     // A deleted or missing actor has no stored history, so its watch can resume only from a recent log index. While the
     // actor may not exist, the client is therefore sent the latest index periodically. `reached` is the last index
@@ -179,21 +205,23 @@ export async function watchMany(
     let reached = stream.index;
     stream.open({
       change(index, data) {
-        reached = data.startsWith('"value":null', data.indexOf(',') + 1) ? index : Number.POSITIVE_INFINITY;
-        return offer(`data: {"actor":${actor},"snapshot":${data}}\n\n`);
+        reached = isDeletion(data) ? index : Number.POSITIVE_INFINITY;
+        const cursor = caller.ask === null ? '' : `,"cursor":"${stream.cursorOf(index)}"`;
+        return offer(`data: {"actor":${actor}${cursor},"snapshot":${data}}\n\n`);
       },
       progress(index) {
         if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
         reached = index;
-        return offer(`reached: ${actor} ${index}\n\n`);
+        return offer(`reached: ${actor} ${stream.cursorOf(index)}\n\n`);
       },
       on(event, listener) {
         if (event === 'close') closers.set(actor, listener);
         else onDrain = listener;
       },
+      schedule: (decide) => turns.schedule(decide),
       fail(error) {
         refuse(actor, toHttpError(error));
-        blocked.delete(resume);
+        turns.waiting.delete(resume);
         closers.get(actor)?.();
         closers.delete(actor);
         if (closers.size === 0) this.end();
@@ -208,21 +236,21 @@ export async function watchMany(
 
 function parseWatchedActors(
   request: FastifyRequest,
-): readonly { type: string; id: string; since?: number }[] {
+): readonly { type: string; id: string; since: Cursor | null }[] {
   const body = parseJsonBody(request);
   const actors = isFields(body) ? body.actors : null;
   if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
     throw malformed(
       `the body must be {"actors": [{"type", "id", "since"}]} with 1 to ${MAX_WATCHED} actors; an event needs a type and an id in the path`,
     );
-  for (const [position, one] of actors.entries()) {
-    const { type, id, since = 0 } = isFields(one) ? one : { type: null, id: null };
-    if (typeof type !== 'string' || typeof id !== 'string' || !isCount(since))
+  return actors.map((one, position) => {
+    const { type, id, since = '' } = isFields(one) ? one : { type: null, id: null };
+    if (typeof type !== 'string' || typeof id !== 'string' || !(isCount(since) || typeof since === 'string'))
       throw malformed(
         `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
       );
-  }
-  return actors;
+    return { type, id, since: parseCursor(String(since), `actors[${position}].since`) };
+  });
 }
 
 const DEFAULT_WAIT_MS = 30_000;
@@ -245,9 +273,10 @@ export async function waitFor(
   const waitMs = query.wait === undefined ? DEFAULT_WAIT_MS : durationOf(query.wait);
   if (waitMs === null || waitMs > MAX_WAIT_MS)
     throw malformed(`wait is ${JSON.stringify(query.wait)}; it takes ${DURATIONS}, up to 5 minutes`);
-  const since = parseIndex(query.since, 'since');
-  const present = await readActor(caller, type, checkKey(id, 'id'), null);
-  const isMet = compileCondition(caller.actors.types.get(type) as ActorType, query);
+  const since = parseCursor(query.since, 'since');
+  const read = await admit(caller, 'read', type, id);
+  const present = await readActor(read, null);
+  const isMet = compileCondition(read.type, query);
   let last: ReturnType<typeof headOf> | null = null;
   /** Returns true, and sets the response headers, if this snapshot meets the condition. */
   const take = (index: number, text: string): boolean => {
@@ -266,21 +295,33 @@ export async function waitFor(
   const { text, written } = present;
   // If the actor has changed after index `since`, skip its current snapshot and replay its history from `since`,
   // because an earlier snapshot may be the first match.
-  if (text !== null && written <= (since ?? written) && take(written, text)) return text;
-  const stream = await prepareActor(caller, type, id, since ?? present.index);
+  if (text !== null && written <= (since?.index ?? written) && take(written, text)) return text;
+  const stream = await prepareAdmitted(
+    read,
+    since ?? parseCursor(present.cursor ?? `${present.index}`, 'cursor'),
+  );
+  /** Reads once more when the time has passed. The stream may have been silent only because this node is cut off. */
+  const conclude = async () => {
+    const { text, written } = await readActor(read, null);
+    if (text !== null && take(written, text)) return text;
+    const problem = `${type} ${id} has not met the condition within ${waitMs} ms; ask again`;
+    throw new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {});
+  };
   const timers = new NamedTimers();
   const closers: (() => void)[] = [];
+  let isOver = false;
   return new Promise<string>((resolve, reject) => {
     if (reply.raw.destroyed) return reject(unavailable('the connection is closed', 429));
     timers.set('wait', waitMs, () => {
-      const problem = `${type} ${id} has not met the condition within ${waitMs} ms; ask again`;
-      reject(new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {}));
+      isOver = true;
+      resolve(conclude());
     });
     reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
     const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
     const sink: ActorSink = {
       change(index, data) {
         try {
+          if (isOver) return false;
           if (!take(index, data)) return true;
           resolve(data);
         } catch (error) {

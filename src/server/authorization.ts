@@ -3,6 +3,7 @@ import type { AnyEventObject, StateValue } from 'xstate';
 import { ERROR } from '../../machines/operations.ts';
 import { HttpError } from '../actors/errors.ts';
 import { describeError } from '../actors/values.ts';
+import { revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 
 /**
@@ -79,7 +80,7 @@ export type Limited = {
 
 /**
  * The result of the `authorize` hook. `true` allows the request. A `Limited` object allows it, but hides part of the
- * actor. Any other value denies it.
+ * actor; the answer to a change follows the result for `read`. Any other value denies it.
  */
 export type Verdict =
   | boolean
@@ -98,77 +99,117 @@ export type Verdict =
  */
 export type Authorize = (request: AccessRequest) => Verdict | Promise<Verdict>;
 
+/** A `Limited` result, applied to one snapshot. */
+export type Limit = {
+  /** The rich JSON of `{ context }`, with the part of the context that the client may see. */
+  readonly context: string;
+  readonly show: NonNullable<Limited['show']>;
+};
+
 /** The access that a client gets when the `authorize` hook allows its request. */
 export type Grant = {
-  /** The parts of the actor that the client may see; null if it may see everything. */
-  readonly limited: Limited | null;
+  /** Null if the client may see everything. It has a context only if the hook was asked about a snapshot. */
+  readonly limit: Limit | null;
   /** True if the hook called `snapshot()`. Its decision may then change whenever the actor's state changes. */
   readonly dependsOnActor: boolean;
 };
 
+export const UNLIMITED: Grant = { limit: null, dependsOnActor: false };
+
+/** One call of the hook, as plain data. */
+export type HookCall = Pick<AccessRequest, 'headers' | 'token'> & {
+  readonly question: Question;
+  /** The JSON of the snapshot that the question is about; null for the actor's present state. */
+  readonly snapshot: string | null;
+};
+
+/** The outcome of a `HookCall`, as plain data. `stack` describes an error of the hook. */
+export type HookResult =
+  | Grant
+  | { readonly deny: string; readonly status: 401 | 403 }
+  | { readonly stack: string };
+
+/** What a hook gets besides its `HookCall`. */
+type HookHost = Pick<AccessRequest, 'request'> & {
+  /** Returns the JSON of an actor's present snapshot, or null if it does not exist. */
+  read(type: string, id: string): Promise<string | null>;
+};
+
 /**
  * Calls the `authorize` hook for one client's request.
- * @param snapshot if given, the hook's `snapshot()` returns this instead of the actor's current state
+ * @param snapshot see `HookCall`
  * @throws HttpError 401 or 403 if the hook denies the request, and 500 if the hook itself fails
  */
-export type Ask = (question: Question, snapshot?: AuthorizedSnapshot) => Promise<Grant>;
+export type Ask = (question: Question, snapshot?: string | null) => Promise<Grant>;
 
 /** Actions whose responses cannot be redacted. For these, a `Limited` result from the hook counts as a denial. */
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
-/**
- * Returns a function that calls the `authorize` hook for one client's request.
- * @param read reads the current state of an actor
- */
-export function bindHook(
-  hook: Authorize,
-  client: Pick<AccessRequest, 'request' | 'token'>,
-  read: (type: string, id: string) => Promise<AuthorizedSnapshot | undefined>,
-): Ask {
-  return async (question, given) => {
-    let dependsOnActor = false;
-    const snapshot = async () => {
-      dependsOnActor = true;
-      return given ?? ('id' in question ? await read(question.type, question.id) : undefined);
-    };
-    let verdict: Verdict;
-    try {
-      verdict = await hook({ ...question, ...client, headers: client.request.headers, snapshot });
-    } catch (error) {
-      throw error instanceof HttpError ? error : hookFailed(error, ERROR.temporarilyUnavailable);
-    }
-    if (verdict === true) return { limited: null, dependsOnActor };
-    if (isFields(verdict) && 'deny' in verdict) throw denied(String(verdict.deny), verdict.status);
-    if (isFields(verdict)) {
-      // Fail closed: if the hook returns an object with a misspelled `context` property, do not grant full access.
-      if (typeof verdict.context !== 'function')
-        throw hookFailed(
-          'its result must be true, false, { context } or { deny }',
-          ERROR.temporarilyUnavailable,
-        );
-      if (!ALL_OR_NOTHING.includes(question.action)) return { limited: verdict as Limited, dependsOnActor };
-    }
-    throw denied(`the application does not allow "${question.action}" for this client`);
+/** Returns a function that calls the `authorize` hook for one client's request. */
+export function bindHook(hook: Authorize, token: HookCall['token'], host: HookHost): Ask {
+  return async (question, snapshot = null) => {
+    const result = await runHook(hook, { question, snapshot, token, headers: host.request.headers }, host);
+    if ('deny' in result) throw denied(result.deny, result.status);
+    if ('stack' in result) throw hookFailed(result.stack);
+    return result;
   };
 }
 
-function denied(text: string, status: unknown = 403): HttpError {
+/**
+ * Runs the hook, and the `context` function that it returns. No other function runs code of the hook.
+ * @throws HttpError if `host.read` throws one
+ */
+async function runHook(hook: Authorize, call: HookCall, { request, read }: HookHost): Promise<HookResult> {
+  const { question, headers, token } = call;
+  let dependsOnActor = false;
+  const snapshot = async () => {
+    dependsOnActor = true;
+    const text = call.snapshot ?? ('id' in question ? await read(question.type, question.id) : null);
+    return text === null ? undefined : parseSnapshot(text);
+  };
+  const refusal = {
+    deny: `the application does not allow "${question.action}" for this client`,
+    status: 403,
+  } as const;
+  try {
+    const verdict = await hook({ ...question, headers, token, request, snapshot });
+    if (verdict === true) return { limit: null, dependsOnActor };
+    if (!isFields(verdict)) return refusal;
+    if ('deny' in verdict) return { deny: String(verdict.deny), status: verdict.status === 401 ? 401 : 403 };
+    // Fail closed: if the hook returns an object with a misspelled `context` property, do not grant full access.
+    if (typeof verdict.context !== 'function')
+      throw new Error('its result must be true, false, { context } or { deny }');
+    if (ALL_OR_NOTHING.includes(question.action)) return refusal;
+    return { limit: applyLimit(verdict as Limited, call.snapshot), dependsOnActor };
+  } catch (error) {
+    if (error instanceof HttpError) throw error;
+    return { stack: (error instanceof Error && error.stack) || describeError(error) };
+  }
+}
+
+function parseSnapshot(text: string): AuthorizedSnapshot {
+  const { value, status, context } = revive(JSON.parse(text));
+  return { value, status, context };
+}
+
+function applyLimit({ context: select, show = [] }: Limited, snapshot: string | null): Limit {
+  const whole = snapshot === null ? null : parseSnapshot(snapshot).context;
+  const context = whole === null ? null : (select(whole) ?? {});
+  if (context instanceof Promise) throw new Error('`context` must not return a promise');
+  return { context: richText({ context }), show: [...show] };
+}
+
+function denied(text: string, status: 401 | 403): HttpError {
   if (status !== 401) return new HttpError(403, ERROR.abort, text);
   return new HttpError(401, ERROR.abort, text, { 'www-authenticate': 'Bearer' });
 }
 
-/**
- * Builds the 500 error for a hook that has failed. The original error goes into `stack`, which is logged but
- * never sent to the client.
- */
-export function hookFailed(error: unknown, code: number): HttpError {
-  const failure = new HttpError(
-    500,
-    code,
-    'the authorize hook has failed; the log of the node has the details',
-  );
-  failure.stack = `authorize: ${(error instanceof Error && error.stack) || describeError(error)}`;
-  return failure;
+/** Builds the 500 error for a hook that has failed. The log gets `stack`, and the client does not. */
+function hookFailed(stack: string): HttpError {
+  const text = 'the authorize hook has failed; the log of the node has the details';
+  return Object.assign(new HttpError(500, ERROR.temporarilyUnavailable, text), {
+    stack: `authorize: ${stack}`,
+  });
 }
 
 /** Whether the error means that access was denied (401 or 403), rather than that something failed. */

@@ -71,17 +71,17 @@ type Options = {
 /** How long a browser waits before it reconnects. */
 const RECONNECT_MS = 1000;
 
-/** Writes changes as server-sent events. */
-export function asEvents(response: EventSink): ChangeSink {
+/** Writes changes as server-sent events. `cursorOf` returns the id of an event. */
+export function asEvents(response: EventSink, cursorOf: (index: number) => string = String): ChangeSink {
   let hasBegun = false;
   const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
   return {
-    change: (index, data) => write(`id: ${index}\ndata: ${data}\n\n`),
+    change: (index, data) => write(`id: ${cursorOf(index)}\ndata: ${data}\n\n`),
     // Browsers do not dispatch an event without data, but they remember its id and resume from there.
     progress(index) {
       const first = hasBegun ? ': keep-alive' : `retry: ${RECONNECT_MS}`;
       hasBegun = true;
-      return write(`${first}\nid: ${index}\n\n`);
+      return write(`${first}\nid: ${cursorOf(index)}\n\n`);
     },
     on: (event, listener) => response.on(event, listener),
     end: () => response.end(),
@@ -145,6 +145,11 @@ export class ChangeStreams {
   /** Whether all changes after `index` are still available, so that a stream can resume from there. */
   reachesBack(watched: Watched, index: number): boolean {
     return index >= this.#history.floor || this.#past(watched, index) !== null;
+  }
+
+  /** Returns the changes of one key after `index`, as far as the buffer has them. */
+  *recent(key: string, index: number): Generator<RecordedChange, void> {
+    for (const change of this.#history.after(index)) if (change.key === key) yield change;
   }
 
   /**

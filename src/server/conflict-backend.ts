@@ -40,6 +40,8 @@ export function conflictBackend(node: ConflictNode): OpenBackend {
     list: refuse,
     counts: refuse,
     watch: refuse,
+    findDeletion: refuse,
+    secret: () => '',
   };
   return () => ({
     actors,

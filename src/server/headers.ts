@@ -95,6 +95,16 @@ export function parseIndex(text: unknown, name: string): number | null {
   );
 }
 
+/** The position after which a stream begins. `signature` is empty for a plain index; see cursors.ts. */
+export type Cursor = { readonly index: number; readonly signature: string };
+
+/** Parses an index, or a cursor that a node has issued; null if it is absent. */
+export function parseCursor(text: unknown, name: string): Cursor | null {
+  const [, digits = text, signature = ''] = /^(\d+)\.(0{17}\d{1,20})$/.exec(String(text)) ?? [];
+  const index = parseIndex(digits, name);
+  return index === null ? null : { index, signature };
+}
+
 /**
  * Parses the `Idempotency-Key` header. Returns null if the request has none.
  *

@@ -14,7 +14,7 @@ import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createOriginCheck, createRateLimit, findRights } from './access.ts';
-import { readSnapshot } from './actor-calls.ts';
+import { readView } from './actor-calls.ts';
 import { type Authorize, bindHook } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
 import { addConsoleRoutes } from './console-routes.ts';
@@ -221,7 +221,7 @@ function createChecks(
       const token = findRights(access, request);
       return token === 'admin'
         ? null
-        : bindHook(hook, { request, token }, (type, id) => readSnapshot(actors, type, id));
+        : bindHook(hook, token, { request, read: (type, id) => readView(actors, type, id) });
     },
   };
 }

@@ -210,7 +210,7 @@ async function call(
 ): Promise<ActorSnapshot> {
   try {
     const { body } = await callActor(
-      { actors: service, ask: null, isRich: true, headers: null },
+      { actors: service, ask: null, openCursors: null, isRich: true, headers: null },
       {
         ...given,
         ...(idempotencyKey === undefined

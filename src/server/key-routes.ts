@@ -50,7 +50,7 @@ const CATCH_UP_MS = 5_000;
 
 export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
-    watch(routes, request, reply, (after) => prepareStream(node, streams, watched, after));
+    watch(routes, request, reply, (since) => prepareStream(node, streams, watched, since?.index ?? null));
 
   /** Authorizes the request with the application's `authorize` hook, if one applies, and then calls `run`. */
   const allowed = <T>(

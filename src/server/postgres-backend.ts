@@ -264,6 +264,7 @@ function createBackend(parts: Parts): OpenBackend {
         ...reads,
         types,
         hasOtherCode: worker.hasOtherCode,
+        secret: () => database.secret,
         request(op) {
           worker.witness(op.ifIndex);
           return router.request(op);

@@ -7,6 +7,7 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import { addActorRoutes } from './actor-routes.ts';
 import { addBackupRoutes } from './backup-routes.ts';
 import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
+import { isDeletion } from './disclosure.ts';
 import { addKeyRoutes, catchUp, latestIndex, prepareStream } from './key-routes.ts';
 import { addRaftMetrics } from './metrics.ts';
 import { addOperatorRoutes } from './operator-routes.ts';
@@ -105,5 +106,13 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return { groups, index: revision() };
     },
     watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),
+    async findDeletion(type, id, after) {
+      const name = nameOf(type, id);
+      await reach(null);
+      // The stored history reaches back only if no deletion lies between. Otherwise a stream reads from the buffer.
+      if (actors.past(name, after) !== null) return 0;
+      return [...streams.recent(name, after)].findLast(({ value }) => isDeletion(value ?? ''))?.index ?? 0;
+    },
+    secret: () => node.clusterId,
   };
 }

@@ -8,7 +8,7 @@ import {
 import type { Answer, PreparedStream } from '../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../actors/errors.ts';
 import { asEvents, type EventSink } from './change-streams.ts';
-import { parseEtags, parseIndex } from './headers.ts';
+import { type Cursor, parseCursor, parseEtags } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 
 /** Helpers shared by the key and actor routes: conditional requests, pagination, server-sent events and errors. */
@@ -90,14 +90,14 @@ export async function watch(
   routes: RouteContext,
   request: FastifyRequest,
   reply: FastifyReply,
-  prepare: (after: number | null) => Promise<PreparedStream>,
+  prepare: (since: Cursor | null) => Promise<PreparedStream>,
 ): Promise<FastifyReply> {
   const { since } = request.query as Query;
-  const { index, open } = await prepare(
-    parseIndex(request.headers['last-event-id'], 'Last-Event-ID') ?? parseIndex(since, 'since'),
+  const { index, open, cursorOf } = await prepare(
+    parseCursor(request.headers['last-event-id'], 'Last-Event-ID') ?? parseCursor(since, 'since'),
   );
   const sink = beginEvents(routes, reply, { 'actorum-index': index });
-  if (sink !== null) open(asEvents(sink));
+  if (sink !== null) open(asEvents(sink, cursorOf));
   return reply;
 }
 

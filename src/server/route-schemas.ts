@@ -11,6 +11,7 @@ const ANY = {};
 const TEXT = { type: 'string' };
 const FLAG = { type: 'boolean' };
 const INDEX = { type: 'integer', minimum: 0 };
+const CURSOR = { anyOf: [INDEX, TEXT] };
 const NUMBER = { type: 'number' };
 const STATUS = { type: 'string', enum: ['active', 'paused', 'done', 'stopped', 'error'] };
 const orNull = (schema: Schema) => ({ anyOf: [schema, { type: 'null' }] });
@@ -38,7 +39,7 @@ export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
   limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
   after: ['The `next` of the previous page', TEXT],
-  since: ['A stream or a wait begins after this index', INDEX],
+  since: ['A stream or a wait begins after this index or cursor', CURSOR],
   state: ['An active state, such as `shipping.packed`', TEXT],
   tag: ['A tag of an active state', TEXT],
   status: ['The status of the actor', STATUS],
@@ -250,7 +251,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'watchActors',
       summary: 'Sends the later snapshots of many actors',
-      body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: INDEX })) }),
+      body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR })) }),
       media: EVENTS,
     },
   ],

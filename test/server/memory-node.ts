@@ -13,6 +13,7 @@ import type { PeerState } from '../../src/transport/peer-transport.ts';
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */
 export class MemoryNode implements ServedNode {
   readonly id = 'n1';
+  readonly clusterId = 'memory';
   readonly changes = new Subject<Change | null>();
   readonly syncs = new Subject<number>();
   openRequests = 0;

@@ -103,6 +103,8 @@ const TYPES = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String } as 
 export class Database {
   /** A description of the database for logs and error messages. It contains no credentials. */
   readonly title: string;
+  /** The secret that the workers of the cluster share. It is empty until `prepare` has ended. */
+  secret = '';
   readonly #options: DatabaseOptions;
   readonly #pools: { readonly [use in Use]: pg.Pool };
   /** The checked-out connections. Each key is a function that destroys one connection, and the value names its pool. */
@@ -223,6 +225,7 @@ export class Database {
         'select cluster, secret from $schema.store',
       );
       this.#cluster = names?.cluster;
+      this.secret = names?.secret ?? '';
       return names as NonNullable<typeof names>;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;

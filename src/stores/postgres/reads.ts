@@ -32,7 +32,7 @@ import {
 } from './rows.ts';
 import type { Topology } from './worker.ts';
 
-type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere'>;
+type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere' | 'findDeletion'>;
 type ReadHost = Pick<OwnerHost, 'types' | 'sandbox' | 'hasOtherCode'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
@@ -111,6 +111,15 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       const { latest } = first;
       const isTruncated = (first.index === null ? latest : first.before) > after;
       return { items, hasMore: (items.at(-1)?.index ?? latest) < latest, isTruncated, index: latest };
+    },
+
+    async findDeletion(type, id, after) {
+      const [last] = await query<{ index: number }>(
+        'select index from $schema.steps where name = $1 and index > $2 and number = -1 order by index desc limit 1',
+        toText(nameOf(type, id)),
+        after,
+      );
+      return last?.index ?? 0;
     },
 
     async list(type, filter, { after, limit, withRows }) {

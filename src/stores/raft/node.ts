@@ -240,6 +240,10 @@ export class ClusterNode implements NodeCore {
     return { index: revision, items: items.freeze(checkpoint) };
   }
 
+  get clusterId(): string {
+    return this.#member.clusterId;
+  }
+
   status(): NodeStatus {
     const { state, raft } = this.replica;
     const { context, value } = raft.snapshot;

@@ -59,6 +59,8 @@ export type Invitation = { readonly cluster: string; readonly addresses: Address
 /** The interface of a running Raft node that the HTTP routes use. */
 export type ServedNode = {
   readonly id: string;
+  /** See `ClusterIdentity`. Only nodes and operators learn its random part. */
+  readonly clusterId: string;
   /** The number of client requests in flight. */
   readonly openRequests: number;
   /** Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result. */

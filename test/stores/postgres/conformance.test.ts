@@ -9,6 +9,7 @@ const FILES = [
   'server/deploys',
   'cli/actors',
   'server/authorization',
+  'server/disclosure',
   'client/ref',
 ];
 
