@@ -10,7 +10,7 @@ const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
-  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|planted|actor-run|dev|kill|explain|seeds|imports|served-conflict-store|tombstones\.property)\.test\.ts$/;
+  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|actor-run|actors|dev|kill|seeds|imports|served-conflict-store|user-code|sim-jobs|lost-directory)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -30,7 +30,7 @@ const COMMON = {
   pool: 'forks',
   setupFiles: ['test/support/measure-cpu.ts', 'test/support/fast-check.ts'],
   // More than the two cores that there may be, because many tests wait for timers, disks and other processes.
-  maxWorkers: 4,
+  maxWorkers: 5,
   // Tests of clusters start several processes each.
   maxConcurrency: 3,
   env: {
