@@ -16,21 +16,30 @@ export function documentedCharts(): ChartModel[] {
   );
 }
 
-/** The files of docs/charts: for each chart a Markdown page and its drawing, and an index. */
-export async function pagesOf(charts: readonly ChartModel[]): Promise<readonly OutputFile[]> {
+/** The Markdown files of docs/charts: an index, and a page for each chart. */
+export function pagesOf(charts: readonly ChartModel[]): readonly OutputFile[] {
+  return [
+    { name: 'README.md', content: indexOf(charts) },
+    ...charts.map((chart) => ({ name: `${chart.name}.md`, content: pageOf(chart) })),
+  ];
+}
+
+/** The names of the files that `drawingsOf` returns for a chart. */
+export function drawingNamesOf({ name, overview }: ChartModel): readonly string[] {
+  return overview === null ? [`${name}.svg`] : [`${name}.svg`, name + OVERVIEW_ENDING];
+}
+
+/** The SVG files of docs/charts: each chart, and its overview if it has one. */
+export async function drawingsOf(charts: readonly ChartModel[]): Promise<readonly OutputFile[]> {
   const overviews = await svg.files(charts.filter(({ overview }) => overview !== null).map(overviewOf));
   const drawings = [
     ...(await svg.files(charts)),
     ...overviews.map(({ name, content }) => ({ name: name.replace('.svg', OVERVIEW_ENDING), content })),
   ];
-  return [
-    { name: 'README.md', content: indexOf(charts) },
-    ...charts.map((chart) => ({ name: `${chart.name}.md`, content: pageOf(chart) })),
-    ...drawings.map(({ name, content }) => ({
-      name,
-      content: String(content).replace('>', `>${GENERATED}`),
-    })),
-  ];
+  return drawings.map(({ name, content }) => ({
+    name,
+    content: String(content).replace('>', `>${GENERATED}`),
+  }));
 }
 
 const OVERVIEW_ENDING = '-overview.svg';

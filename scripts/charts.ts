@@ -1,8 +1,9 @@
 // Rewrites docs/charts/ from the charts.
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { documentedCharts, pagesOf } from './chart-pages.ts';
+import { documentedCharts, drawingsOf, pagesOf } from './chart-pages.ts';
 
-for (const { name, content } of await pagesOf(documentedCharts())) {
+const charts = documentedCharts();
+for (const { name, content } of [...pagesOf(charts), ...(await drawingsOf(charts))]) {
   writeFileSync(fileURLToPath(new URL(`../docs/charts/${name}`, import.meta.url)), content);
 }

@@ -60,7 +60,6 @@ const wide = setup({}).createMachine({
     delivered: { type: 'final' },
   },
 });
-// pages.test.ts lays out all charts of the catalogue.
 const own = catalogue.filter(({ name }) => SOAK || ['raft', 'session'].includes(name));
 const whole = [...own, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
 const charts = [...whole, ...whole.map(overviewOf)];

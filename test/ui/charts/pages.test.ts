@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, emit, setup } from 'xstate';
 import { catalogue } from '../../../machines/index.ts';
 import { faultsOf } from '../../../scripts/chart-faults.ts';
-import { documentedCharts, pagesOf } from '../../../scripts/chart-pages.ts';
+import { documentedCharts, drawingNamesOf, drawingsOf, pagesOf } from '../../../scripts/chart-pages.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { pageOf } from '../../../src/ui/charts/formats/html.ts';
 import { json } from '../../../src/ui/charts/formats/json.ts';
@@ -15,7 +15,10 @@ const FOLDER = fileURLToPath(new URL('../../../docs/charts', import.meta.url));
 const REMEDY =
   'a chart has changed and its documentation has not: run `npm run charts` and commit docs/charts';
 const charts = documentedCharts();
-const files = (await pagesOf(charts)).map(({ name, content }) => ({ name, text: String(content) }));
+// A change of a chart also changes its page, and a change of the drawing code changes any drawing. So the gate draws one chart.
+const drawings = await drawingsOf(charts.filter(({ name }) => SOAK || name === 'session'));
+const files = [...pagesOf(charts), ...drawings].map(({ name, content }) => ({ name, text: String(content) }));
+const allNames = [...files.map(({ name }) => name), ...charts.flatMap(drawingNamesOf)];
 const textOf = (name: string) => files.find((file) => file.name === name)?.text ?? '';
 
 describe('docs/charts', () => {
@@ -24,10 +27,8 @@ describe('docs/charts', () => {
     expect(committed === text, `docs/charts/${name}: ${REMEDY}`).toBe(true);
   });
 
-  it('contains no other files', () => {
-    const names = files.map(({ name }) => name);
-    const strays = readdirSync(FOLDER).filter((name) => !names.includes(name));
-    expect(strays, 'these files belong to no chart: delete them').toEqual([]);
+  it('contains the files of all charts, and no others', () => {
+    expect(new Set(readdirSync(FOLDER)), REMEDY).toEqual(new Set(allNames));
   });
 });
 
@@ -81,7 +82,7 @@ describe('a page', () => {
     expect(row('raft', 'Entry')).toContain('`origin: Origin \\| null`');
   });
 
-  it('names the states that use each event, guard and action', async () => {
+  it('names the states that use each event, guard and action', () => {
     const machine = setup({
       actions: { note: assign({}), tell: emit({ type: 'told' }) },
       guards: { isSo: () => true },
@@ -94,7 +95,7 @@ describe('a page', () => {
         c: { always: { guard: 'isSo', target: 'b', actions: 'tell' } },
       },
     });
-    const [, drawn] = await pagesOf([modelOf({ name: 'a', title: 'A', purpose: 'A test.', machine })]);
+    const [, drawn] = pagesOf([modelOf({ name: 'a', title: 'A', purpose: 'A test.', machine })]);
     expect(drawn?.content).toContain('| `b` | `ping` | `isSo` | `c` | `note` |');
     expect(drawn?.content).toContain('| `ping` | any state, `b` |');
     expect(drawn?.content).toContain('| `isSo` | `ping` in `b`; always in `c` |');
@@ -103,26 +104,25 @@ describe('a page', () => {
   });
 
   it('links only to existing files', () => {
-    const names = files.map(({ name }) => name);
     const links = files
       .filter(({ name }) => name.endsWith('.md'))
       .flatMap(({ text }) => [...text.matchAll(/\]\(([^)]+)\)/g)].map((match) => match[1]));
     expect(links.length).toBeGreaterThan(0);
     const local = links.filter((link) => !String(link).startsWith('https://stately.ai/'));
-    expect(local.filter((link) => !names.includes(String(link)))).toEqual([]);
+    expect(local.filter((link) => !allNames.includes(String(link)))).toEqual([]);
   });
 
-  it('has the tags, the meta data and the actors of states, and no empty columns', async () => {
+  it('has the tags, the meta data and the actors of states, and no empty columns', () => {
     const loading = { tags: 'busy', meta: { title: 'Wait' }, invoke: { src: 'load' } };
     const machine = createMachine({ id: 'a', initial: 'loading', states: { loading } });
-    const [, drawn] = await pagesOf([modelOf({ machine })]);
+    const [, drawn] = pagesOf([modelOf({ machine })]);
     expect(drawn?.content).toContain('| State | Tags | Meta | Runs |');
     expect(drawn?.content).toContain('| `loading` | `busy` | `{"title":"Wait"}` | `load` |');
   });
 
-  it('escapes vertical bars in tables', async () => {
+  it('escapes vertical bars in tables', () => {
     const machine = createMachine({ id: 'a', initial: 'b', states: { b: { description: 'this | that' } } });
-    const [, drawn] = await pagesOf([modelOf({ name: 'a', title: 'A', purpose: 'A test.', machine })]);
+    const [, drawn] = pagesOf([modelOf({ name: 'a', title: 'A', purpose: 'A test.', machine })]);
     expect(drawn?.content).toContain('| `b` | this \\| that |');
   });
 });
