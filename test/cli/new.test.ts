@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { newCommand } from '../../src/cli/new.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
+import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 
 const cwd = mkdtempSync(join(tmpdir(), 'actorum-new-'));
@@ -53,18 +55,27 @@ it.for([
 );
 
 it.each([
-  ['npx actorum new', 'the directory is missing'],
-  ['npx actorum new a --lang rust', '--lang is "rust"; it takes ts, js, python or go'],
-  ['npx actorum new twice; npx actorum new twice', 'the directory "twice" is not empty'],
-  ['touch file; npx actorum new file/a', 'part of its path is a file'],
-])('refuses: %s', (script, text) => {
-  expect(shell(script)).toMatchObject({ status: 2, stderr: expect.stringContaining(text) });
+  [[], 'the directory is missing'],
+  [['a', '--lang', 'rust'], '--lang is "rust"; it takes ts, js, python or go'],
+  [['used'], 'the directory "used" is not empty'],
+  [['used/file/a'], 'part of its path is a file'],
+])('refuses %j', async (args, text) => {
+  mkdirSync(join(cwd, 'used'), { recursive: true });
+  writeFileSync(join(cwd, 'used/file'), '');
+  expect(await runCommand(newCommand, args, cwd)).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining(text),
+  });
 });
 
-it('a new app depends on the package that has written it, and overwrites nothing', () => {
+it('a new app depends on the package that has written it, and overwrites nothing', async () => {
   expect(shell('npx actorum new app "my shop"').stdout).toContain("cd 'my shop'");
   const { dependencies } = JSON.parse(readFileSync(join(cwd, 'my shop/package.json'), 'utf8'));
   expect(join(cwd, 'my shop', dependencies.actorum.replace('file:', ''), 'dist/actorum.js')).toBe(BUNDLE);
-  for (const args of ['app "my shop"', 'app --lang go', 'one two'])
-    expect(shell(`npx actorum new ${args}`).status, args).toBe(2);
+  for (const args of [
+    ['app', 'my shop'],
+    ['app', '--lang', 'go'],
+    ['one', 'two'],
+  ])
+    expect((await runCommand(newCommand, args, cwd)).status, args.join(' ')).toBe(2);
 });

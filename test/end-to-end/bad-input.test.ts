@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { SOAK, soakOnly } from '../support/more.ts';
+import { SOAK } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 
 let node: NodeProcess;
@@ -176,23 +176,25 @@ describe('before init', () => {
 describe('after bad input, the node still serves', () => {
   beforeEach(() => node.init());
 
-  it.each([
-    'garbage',
-    '',
-    '{"src":"c1","dest":"n1","body":{"type":"read","msg_id":2,"key":',
-    '{"src":"c1","dest":"n1"}',
-    ...soakOnly(
+  it('ignores each line that is no message, and logs a warning', async () => {
+    const lines = [
+      'garbage',
+      '',
+      '{"src":"c1","dest":"n1","body":{"type":"read","msg_id":2,"key":',
+      '{"src":"c1","dest":"n1"}',
       '[1,2,3]',
       '42',
       '{"src":1,"dest":"n1","body":{"type":"read","msg_id":2,"key":1}}',
       '{"src":"c1","dest":"n1","body":{"msg_id":2}}',
       '{"src":"c1","dest":"n1","body":"read"}',
-    ),
-  ])('ignores the line %j, and logs a warning', async (line) => {
-    node.sendLines(line);
-    await expectServing();
-    expect(node.output).toHaveLength(3);
-    expect(node.log).toContain('ignored');
+    ];
+    for (const [position, line] of lines.entries()) {
+      node.log = '';
+      node.sendLines(line);
+      await expectServing();
+      expect(node.output, line).toHaveLength(3 + 2 * position);
+      await expect.poll(() => node.log, { timeout: 10_000, message: line }).toContain('ignored');
+    }
   });
 
   it('answers an unknown type with error 10', async () => {

@@ -111,7 +111,14 @@ describe('a node answers as Maelstrom requires, also after kill -9:', () => {
     },
   };
 
+  /** The gate restarts one workload with a log, and two without one. The simulator restarts all of them. */
+  const RESTARTED = ['kafka', 'broadcast', 'txn-read-committed'];
+
   it.each(Object.entries(stories))('%s', async (workload, { before, after }) => {
+    if (!SOAK && !RESTARTED.includes(workload)) {
+      await talk(as(workload), ...before, ...after);
+      return;
+    }
     const args = [...as(workload), '--data-dir', join(folder, workload), '--checkpoint-entries', '2'];
     await talk(args, ...before);
     await talk(args, ...after);

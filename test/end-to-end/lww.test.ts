@@ -1,4 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { nodeCommand } from '../../src/cli/node.ts';
+import { runCommand } from '../support/command.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
 const nodes: NodeProcess[] = [];
@@ -298,9 +300,7 @@ describe('the command line', () => {
     [['--tombstone-grace-ms', '-1'], '--tombstone-grace-ms is "-1"'],
     [['--workload', 'lww'], '--workload is "lww"; it takes lin-kv, ryw-kv, lww-kv, echo,'],
   ])('refuses %j', async (args, message) => {
-    const node = new NodeProcess(args);
-    nodes.push(node);
-    expect(await node.exit()).toBe(2);
-    expect(node.log).toContain(message);
+    const { status, stderr } = await runCommand(nodeCommand, args);
+    expect([status, stderr]).toEqual([2, expect.stringContaining(message)]);
   });
 });

@@ -76,30 +76,34 @@ describe('ryw-kv as its specification describes it', () => {
     ]);
   });
 
-  it.each([
-    ['the token in the reply to its write', { last_write_index: 2 }],
-    ['the same, from a follower if there is one', { last_write_index: 2, prefer_follower: true }],
-    ['the token 0', { last_write_index: 0, prefer_follower: true }],
-    ['the token that the node remembers for its client', {}],
-    ['the same, from a follower if there is one', { prefer_follower: true }],
-  ])('serves a read by %s', async (_, fields) => {
+  it('serves a read by the token of its write, by the token 0, and by the token that it remembers', async () => {
     const node = alone();
-    node.send(
-      { type: 'write', msg_id: 2, key: 'x', value: 'new' },
-      { type: 'ryw_read', msg_id: 3, key: 'x', ...fields },
-    );
-    const { body } = await node.reply(3);
-    expect(body).toEqual({
-      type: 'ryw_read_ok',
-      value: 'new',
-      served_by: 'n1',
-      follower_applied_index: 2,
-      waited_ms: expect.any(Number),
-      in_reply_to: 3,
-      msg_id: 2,
-    });
-    expect(body.waited_ms).toBeGreaterThanOrEqual(0);
-    expect(body.waited_ms).toBeLessThan(100);
+    const reads = [
+      { last_write_index: 2 },
+      { last_write_index: 3, prefer_follower: true },
+      { last_write_index: 0, prefer_follower: true },
+      {},
+      { prefer_follower: true },
+    ];
+    for (const [round, fields] of reads.entries()) {
+      const [writeId, readId] = [2 * round + 2, 2 * round + 3];
+      node.send(
+        { type: 'write', msg_id: writeId, key: 'x', value: round },
+        { type: 'ryw_read', msg_id: readId, key: 'x', ...fields },
+      );
+      const { body } = await node.reply(readId);
+      expect(body, JSON.stringify(fields)).toEqual({
+        type: 'ryw_read_ok',
+        value: round,
+        served_by: 'n1',
+        follower_applied_index: round + 2,
+        waited_ms: expect.any(Number),
+        in_reply_to: readId,
+        msg_id: readId - 1,
+      });
+      expect(body.waited_ms).toBeGreaterThanOrEqual(0);
+      expect(body.waited_ms).toBeLessThan(100);
+    }
   });
 
   it('reads null for a key that was never written', async () => {

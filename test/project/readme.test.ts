@@ -72,7 +72,7 @@ describe('the commands of the README', () => {
 
   /**
    * The command on a free port, and without the installation that has already happened. The gate also saves the start of
-   * npx, and most seeds. The time limits stay: a shorter run may have too few operations for a verdict.
+   * npx, most seeds, and two of five nodes. No run gets shorter than 5 s: it may have too few operations for a verdict.
    */
   function adapt(line: string): string {
     const command = line
@@ -83,6 +83,9 @@ describe('the commands of the README', () => {
     if (SOAK) return command;
     return command
       .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
+      .replace(/actorum test .*/, '$& --node-count 3')
+      .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
+      .replace(/^npx vitest/, 'node_modules/.bin/vitest')
       .replace(/^npx actorum/, 'dist/actorum.js');
   }
 
@@ -104,7 +107,10 @@ describe('the commands of the README', () => {
     });
   }
 
-  it.each(COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND)))(
+  /** `npm start` runs lin-kv with more faults. */
+  const isRepetition = (line: string) => !SOAK && line.includes('-w lin-kv');
+
+  it.each(COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND) && !isRepetition(line)))(
     '%s',
     async (line) => {
       const { code, output } = await runLine(line);
