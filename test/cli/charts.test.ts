@@ -10,6 +10,7 @@ import { chartsCommand } from '../../src/cli/charts.ts';
 import { modelOf } from '../../src/runtime/introspection/model.ts';
 import { FORMATS } from '../../src/ui/charts/formats/index.ts';
 import { inWords, UsageError } from '../../src/util/usage.ts';
+import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DIST = join(ROOT, 'dist');
@@ -154,7 +155,7 @@ describe('actorum charts', () => {
 });
 
 /** The charts that are drawn fastest. */
-const SMALL = catalogue.filter(({ name }) => name === 'session' || name === 'linear-register');
+const SMALL = catalogue.filter(({ name }) => name === 'session' || (SOAK && name === 'linear-register'));
 
 describe('every format', () => {
   it.each(FORMATS.map((format) => [format.name, format] as const))(

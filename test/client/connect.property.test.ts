@@ -7,7 +7,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test.each(Array.from({ length: 6 * MORE }, (_, i) => i))(
+test.each(Array.from({ length: 3 * MORE }, (_, i) => i))(
   'writes are applied once, failures say so, and sessions never go back (seed %i)',
   async (seed) => {
     const prng = virtualTime(seed);

@@ -8,7 +8,7 @@ import type { HistoryEvent } from '../../src/testing/histories/history.ts';
 import { checkSurvival } from '../../src/testing/histories/survival.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { makeFolder } from '../server/conflict-nodes.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { freePorts, ServedCluster } from '../support/served-cluster.ts';
 
 /** Three processes of `actorum serve --workload lww-kv` under partitions, kills and skewed clocks. */
@@ -172,7 +172,7 @@ it('loses no acknowledged write in mode vv', async () => {
   expect(await cluster.stop('n1', 'SIGTERM')).toBe(0);
 });
 
-it('converges in mode lww, and the checker names the lost writes', async () => {
+it.runIf(SOAK)('converges in mode lww, and the checker names the lost writes', async () => {
   const { result, contested, history } = await run('lww');
   for (const key of contested) {
     const events = history.filter((event) => event.key === key);

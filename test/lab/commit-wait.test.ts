@@ -7,6 +7,7 @@ import { type Story, tell } from '../../src/lab/story.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 import { commitWait } from '../../src/lab/strategies/last-writer-wins.ts';
 import { wall } from '../../src/lab/strategies/wall.ts';
+import { MORE } from '../support/more.ts';
 import { histories, NODES, SETTINGS } from './histories.ts';
 
 function settings(uncertaintyMs: number) {
@@ -59,7 +60,7 @@ describe('commit-wait, compared with the true time', () => {
           }
         }
       }),
-      { seed: 21, numRuns: 150 },
+      { seed: 21, numRuns: 60 * MORE },
     );
   });
 
@@ -71,7 +72,7 @@ describe('commit-wait, compared with the true time', () => {
         expect(inversions(ms)).toBe(0);
         expect(inversions(ms + 1)).toBe(1);
       }),
-      { seed: 22, numRuns: 50 },
+      { seed: 22, numRuns: 20 * MORE },
     );
   });
 
@@ -86,7 +87,7 @@ describe('commit-wait, compared with the true time', () => {
           }
         }
       }),
-      { seed: 23, numRuns: 100 },
+      { seed: 23, numRuns: 40 * MORE },
     );
   });
 

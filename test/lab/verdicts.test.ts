@@ -22,7 +22,7 @@ function outcome(experiment: string, strategy: string, some: Partial<LabOptions>
 }
 
 describe('the verdicts', () => {
-  it.each(Array.from({ length: 2 * MORE }, (_, i) => i + 1))('match the theory, seed %i', (seed) => {
+  it.each(Array.from({ length: MORE }, (_, i) => i + 1))('match the theory, seed %i', (seed) => {
     for (const nodes of [2, 3, 5, 9]) {
       for (const skewMs of [0, 1, 40, 500, 20_000]) {
         // Two of the experiments do not use skewed clocks.

@@ -8,6 +8,7 @@ import {
   serializeInPieces,
   shorten,
 } from '../../machines/long-strings.ts';
+import { MORE } from '../support/more.ts';
 
 // The same cases every time; another seed tries others.
 fc.configureGlobal({ seed: 1 });
@@ -74,7 +75,7 @@ describe('JSON with long strings', () => {
       const found = read(text);
       if (found !== undefined) expect(found).toEqual(JSON.parse(text));
     });
-    fc.assert(both, { numRuns: 500 });
+    fc.assert(both, { numRuns: 200 * MORE });
   });
 
   it('is written as JSON.stringify writes it, or not at all', () => {
@@ -83,7 +84,7 @@ describe('JSON with long strings', () => {
       if (pieces !== null)
         expect(Buffer.concat(pieces).equals(utf8.encode(JSON.stringify(value)))).toBe(true);
     });
-    fc.assert(both, { numRuns: 500 });
+    fc.assert(both, { numRuns: 200 * MORE });
   });
 
   it('takes out what clients write', () => {

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { drawOptions } from '../../src/testing/simulator/options.ts';
 import { createRun } from '../../src/testing/simulator/task.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * Found by the simulator, after a flipped bit had stopped a node. It reported two failures that were none.
@@ -13,11 +14,13 @@ import { createRun } from '../../src/testing/simulator/task.ts';
  */
 it.each([
   ['ryw-kv', 106117111],
-  ['kafka', 104111517],
-  ['txn-rw-register', 101912929],
   ['lww-kv', 100911255],
   ['lww-kv', 105709046],
-  ['lww-kv', 106906129],
+  ...soakOnly(
+    ['kafka', 104111517] as const,
+    ['txn-rw-register', 101912929] as const,
+    ['lww-kv', 106906129] as const,
+  ),
 ] as const)('a run of %s with seed %i passes, although a damaged disk stops a node', (workload, seed) => {
   const { failure, stats } = createRun(drawOptions(seed, workload)).run();
   expect(failure).toBeNull();

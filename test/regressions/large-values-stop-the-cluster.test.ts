@@ -7,6 +7,7 @@ import { Streams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * Found with real processes: 60 clients that wrote values of 100 KB stopped a cluster for as long as they
@@ -127,7 +128,7 @@ function shareOf({ served, failed }: Count): number {
 describe('a cluster whose clients write large values', () => {
   it.each([
     ['60 clients with 100 KB', 15_000, 60, 100_000],
-    ['90 clients with 200 KB', 45_000, 90, 200_000],
+    ...soakOnly(['90 clients with 200 KB', 45_000, 90, 200_000] as const),
     ['12 clients with 1 MB', 28_000, 12, 1_000_000],
   ])('serves large and small writes: %s', (_name, bytesPerMs, clients, bytes) => {
     const { large, small } = load(bytesPerMs, clients, bytes);

@@ -8,6 +8,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../src/testing/simulator/options.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * Found by the simulator. With values of 20 KB on lossy links of 1 MB/s, a healthy majority served no write for 6 s.
@@ -17,10 +18,13 @@ import {
  * After each rejection it also sent up to 1 MiB of entries again. And the values for forwarded reads of less than
  * 64 KiB had no limit at all.
  */
-it.each([5011410, 50008417])('a majority serves large writes over slow, lossy links (seed %i)', (seed) => {
-  const options = drawOptions(seed, 'lin-kv');
-  expect(simulate(options).failure, replayCommand(options)).toBeNull();
-});
+it.each([50008417, ...soakOnly(5011410)])(
+  'a majority serves large writes over slow, lossy links (seed %i)',
+  (seed) => {
+    const options = drawOptions(seed, 'lin-kv');
+    expect(simulate(options).failure, replayCommand(options)).toBeNull();
+  },
+);
 
 it.each([
   ['append.request', 10_000],

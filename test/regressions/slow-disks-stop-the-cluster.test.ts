@@ -17,7 +17,7 @@ import { SlowDiskCluster, servedShare } from '../support/slow-disks.ts';
  *   stalled and the disks of a majority have not (`hasStalledDisk`).
  */
 
-const SEEDS = [1, 2, ...soakOnly(3, 4, 5)];
+const SEEDS = [1, ...soakOnly(2, 3, 4, 5)];
 
 describe.each(SEEDS)('seed %i', (seed) => {
   it.each([

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { Schedule } from '../../src/testing/simulator/schedule.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { soakOnly } from '../support/more.ts';
 
 /**
  * With messages that take 150 ms, a cluster of three was without a leader for up to 11 s after its leader had failed.
@@ -58,7 +59,7 @@ function outages(delayMs: number): number[] {
   return found.sort((a, b) => a - b);
 }
 
-it.each([1, 20, 75, 150])(
+it.each([1, ...soakOnly(20, 75), 150])(
   'a new leader serves soon after the old one was killed, with delays of %i ms',
   (ms) => {
     const found = outages(ms);

@@ -16,6 +16,7 @@ import {
 } from '../../src/storage/keys.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { CheckedRecords, crc32c, crc32cOfKey } from '../../src/storage/records.ts';
+import { MORE } from '../support/more.ts';
 
 const utf8 = new TextEncoder();
 
@@ -142,7 +143,7 @@ describe('the engine in memory', () => {
         expect(engine.get(from)).toBe(map.get(from) ?? null);
         expect(engine.size).toBe(map.size);
       }),
-      { numRuns: 50 },
+      { numRuns: 25 * MORE },
     );
   });
 });

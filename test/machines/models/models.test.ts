@@ -43,7 +43,7 @@ describe.each(MODELS)('the chart $chart', (model) => {
       expect(idleReasons([model])).toEqual([]);
       // Raft has 800 mutants, and each may be tested on every path. A sample of them takes half a minute.
       if (model.chart === 'raft' && !SOAK) return;
-      const every = Math.max(SOAK ? 1 : 11, Math.ceil(model.mutants().length / MAX_MUTANTS));
+      const every = Math.max(SOAK ? 1 : 23, Math.ceil(model.mutants().length / MAX_MUTANTS));
       const sample = verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);

@@ -7,6 +7,7 @@ import { lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { proposal, READ, write } from '../../support/messages.ts';
+import { MORE } from '../../support/more.ts';
 import type { RaftChart } from '../../support/raft-chart.ts';
 import { RaftNetwork } from '../../support/raft-network.ts';
 
@@ -111,7 +112,7 @@ it('a leader commits entries and confirms reads in the turn in which it learns o
         }
       }
     }),
-    { numRuns: 100 },
+    { numRuns: 50 * MORE },
   );
   for (const [what, times] of Object.entries(seen)) expect([what, times > 100]).toEqual([what, true]);
 });

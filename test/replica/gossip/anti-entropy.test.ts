@@ -3,7 +3,7 @@ import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
 import { answer, MESSAGE_BYTES, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 /**
  * A store with this number of keys. The keys in `changed` have a later entry, and those in `missing` have
@@ -81,7 +81,7 @@ describe('a comparison of two stores', () => {
   });
 
   it('needs the same number of bytes for equal stores of any size', () => {
-    const costs = [0, 1, 30, 1000, 20_000].map((keys) => repair(store(keys), store(keys)));
+    const costs = [0, 1, 30, 1000, ...soakOnly(20_000)].map((keys) => repair(store(keys), store(keys)));
     for (const { rounds, messages, bytes } of costs) {
       expect([rounds, messages]).toEqual([1, 2]);
       expect(bytes).toBeLessThan(200);
@@ -90,7 +90,7 @@ describe('a comparison of two stores', () => {
   });
 
   it('needs bytes in proportion to the number of differences and the logarithm of the size', () => {
-    const keys = 20_000;
+    const keys = SOAK ? 20_000 : 5000;
     for (const d of [1, 10, 100]) {
       const cost = repair(store(keys, spread(d, keys)), store(keys));
       expect(cost.news).toBe(d);

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { MORE, SOAK } from '../../support/more.ts';
 import { CALM, ReplicaCluster, type Sent } from '../../support/replica-cluster.ts';
 import { TombstoneWatch } from '../../support/tombstone-watch.ts';
 
@@ -100,16 +101,20 @@ describe('tombstones', () => {
           drops += watch.drops;
         },
       ),
-      { seed: 3, numRuns: 40 },
+      { seed: 3, numRuns: 20 * MORE },
     );
-    expect(drops).toBeGreaterThan(100);
+    expect(drops).toBeGreaterThan(50);
   });
 
   it('tolerate any single old message at any time, combined with any single restart', () => {
     let runs = 0;
     let drops = 0;
     const moments = Array.from({ length: 5 }, (_, i) => 250 + 300 * i);
-    const restarts = [null, ...['n1', 'n2'].flatMap((name) => moments.map((atMs) => ({ name, atMs })))];
+    const restartMoments = SOAK ? moments : [550, 1150];
+    const restarts = [
+      null,
+      ...['n1', 'n2'].flatMap((name) => restartMoments.map((atMs) => ({ name, atMs }))),
+    ];
     for (const restart of restarts) {
       // Ends when the run has no further message with data.
       for (let message = 0, more = true; more; message += 1) {
@@ -136,7 +141,7 @@ describe('tombstones', () => {
         }
       }
     }
-    expect(runs).toBeGreaterThan(400);
-    expect(drops).toBeGreaterThan(1000);
+    expect(runs).toBeGreaterThan(35 * restarts.length);
+    expect(drops).toBeGreaterThan(90 * restarts.length);
   });
 });

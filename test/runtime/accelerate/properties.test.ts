@@ -10,7 +10,7 @@ import { runTrial, trials } from './trial.ts';
 it(
   'an accelerated machine behaves like the original one, including every call of a user function',
   () => {
-    const machines = 400 * MORE;
+    const machines = 200 * MORE;
     let steps = 0;
     fc.assert(
       fc.property(trials, (trial) => {

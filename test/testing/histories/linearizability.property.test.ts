@@ -127,7 +127,7 @@ test('a large history of atomic registers has the verdict "ok"', () => {
     expect(result.verdict, result.reason).toBe('ok');
     expect(result.keys.length).toBe(keys.length);
   });
-  fc.assert(property, { seed: SEED, numRuns: 60 });
+  fc.assert(property, { seed: SEED, numRuns: 15 * MORE });
 });
 
 test('the checker handles ten thousand operations of twenty processes, and finds one wrong result among them', () => {

@@ -26,6 +26,8 @@ export type PlantedBug = {
   readonly property: RegExp;
   /** The fewest steps that show the bug. */
   readonly steps: number;
+  /** Its search is long, and a shorter one covers the same kind of violation. Only the soak runs it. */
+  readonly isLong?: true;
 };
 
 type Parts = Parameters<typeof raftMachine.provide>[0];
@@ -77,6 +79,7 @@ export const PLANTED: readonly PlantedBug[] = [
     model: raft({ timeouts: 2, crashes: 1 }, { actions: { persistHardState: () => {} } }),
     property: /Election Safety/,
     steps: 11,
+    isLong: true,
   },
   {
     name: 'a candidate wins with its own vote',
@@ -123,6 +126,7 @@ export const PLANTED: readonly PlantedBug[] = [
     ),
     property: /ReadIndex/,
     steps: 18,
+    isLong: true,
   },
   {
     name: 'a deposed leader counts the forwarded read of a node that has lost its disk',
@@ -159,6 +163,7 @@ export const PLANTED: readonly PlantedBug[] = [
     ),
     property: /State Machine Safety|Leader Completeness/,
     steps: 14,
+    isLong: true,
   },
   {
     // The search begins with state (b) of the paper's figure 8, for three nodes.
@@ -183,6 +188,7 @@ export const PLANTED: readonly PlantedBug[] = [
     ),
     property: /Leader Completeness/,
     steps: 15,
+    isLong: true,
   },
   {
     name: 'a node says that a write was refused, although a leader has it',

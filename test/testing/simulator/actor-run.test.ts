@@ -58,10 +58,14 @@ it.each(Object.entries({ order, seats }))(
       'sync-ms': '20',
       nemesis,
     };
+    if (model === seats && !SOAK) {
+      // Its first seed checks the outbox. The runs of order check the rollbacks.
+      expect(simulateActors(model, 1, options).failure, 'seed 1').toBeNull();
+      return;
+    }
     let hasMetLaterVersion = false;
-    const least = (SOAK || model === order ? 3 : 1) * MORE;
     // Only some seeds ask a leader for an actor after its rollback.
-    for (let seed = 1; seed <= least || (!hasMetLaterVersion && seed <= 10); seed += 1) {
+    for (let seed = 1; seed <= 3 * MORE || (!hasMetLaterVersion && seed <= 10); seed += 1) {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
       hasMetLaterVersion ||= JSON.stringify(history).includes('deploy the later code');

@@ -144,19 +144,29 @@ describe('a simulated cluster serves its clients', () => {
 
   // A node once sent each waiting request again after 300 ms, though leader and link were alive. So the load grew until no
   // write was served.
-  it('while they write large values over slow links', () => {
-    const load = { seconds: SOAK ? 10 : 6, opsPerSecond: 400, concurrency: 30, keys: 5, valueBytes: 100_000 };
-    const nemesis = readNemesis('bandwidth:5');
-    const { failure } = simulate({
-      ...drawOptions(2, 'lin-kv'),
-      ...CALM,
-      ...load,
-      nodes: 3,
-      syncMs: 2,
-      nemesis,
-    });
-    expect(failure).toBeNull();
-  }, 600_000);
+  it.runIf(SOAK)(
+    'while they write large values over slow links',
+    () => {
+      const load = {
+        seconds: SOAK ? 10 : 6,
+        opsPerSecond: 400,
+        concurrency: 30,
+        keys: 5,
+        valueBytes: 100_000,
+      };
+      const nemesis = readNemesis('bandwidth:5');
+      const { failure } = simulate({
+        ...drawOptions(2, 'lin-kv'),
+        ...CALM,
+        ...load,
+        nodes: 3,
+        syncMs: 2,
+        nemesis,
+      });
+      expect(failure).toBeNull();
+    },
+    600_000,
+  );
 });
 
 describe('a node without a leader that does not serve a request', () => {

@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
+import { soakOnly } from '../../support/more.ts';
 
 // Catches a clock, a generator or an order that does not come from the seed.
 describe('a seed means one run', () => {
-  for (const seed of [2, 3, 58, 1234567]) {
+  for (const seed of [2, 3, ...soakOnly(58, 1234567)]) {
     it(`seed ${seed} gives the same trace, history and counts twice`, () => {
       const [first, second] = [simulate(drawOptions(seed)), simulate(drawOptions(seed))];
       expect(second.traceHash).toBe(first.traceHash);

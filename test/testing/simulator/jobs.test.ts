@@ -62,19 +62,24 @@ function running(code: string): OpenPool {
 }
 
 describe('actorum sim --jobs', () => {
+  const SEEDS = SOAK ? 6 : 3;
+
   it.each([
-    [['--workload', 'lin-kv', '--verbose', '--tail', '--no-accelerate']],
+    [['--workload', 'lin-kv', '--verbose', '--tail']],
     ...soakOnly(
+      [['--workload', 'lin-kv', '--verbose', '--no-accelerate']],
       [['--workload', 'lin-kv', '--json']],
       [['--workload', 'ryw-kv', '--verbose']],
       [['--workload', 'lww-kv']],
       [['--workload', 'lww-kv', '--json', '--verbose']],
     ),
   ])('prints the same for any number of processes: %j', async (args) => {
-    const all = [...args, '--seed', '3', '--test-count', '6', '--time-limit', '1'];
+    const all = [...args, '--seed', '3', '--test-count', `${SEEDS}`, '--time-limit', '1'];
     const alone = await run([...all, '--jobs', '1']);
     expect(alone.code).toBe(0);
-    expect(alone.printed).toContain(args.includes('--json') ? '"seed":8' : '6 runs (seeds 3 to 8)');
+    expect(alone.printed).toContain(
+      args.includes('--json') ? `"seed":${SEEDS + 2}` : `${SEEDS} runs (seeds 3 to ${SEEDS + 2})`,
+    );
     expect(await run([...all, '--jobs', '2'])).toEqual(alone);
     if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
   });

@@ -4,7 +4,7 @@ import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
-import { SOAK, soakOnly } from '../../support/more.ts';
+import { SOAK } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
 const failureOf = (link: string) => createRun(readLink(link).options).run().failure;
@@ -19,7 +19,8 @@ it.each(PLANTED)('the run fails with $bug, and only with it', ({ bug, link, prop
   expect(failureOf(`${link}&bug=${bug}`)).toContain(property);
 });
 
-it.each([...soakOnly(PLANTED[0], PLANTED[1]), PLANTED[2]])(
+// In the gate, page.test.ts explains the third bug.
+it.runIf(SOAK).each(PLANTED.slice(0, 3))(
   'points at the step of $bug, and keeps only faults that it needs',
   ({ bug, link, property, step }) => {
     const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(

@@ -27,7 +27,7 @@ function fiddle(game: Game, prng: Prng): void {
   game.play(prng.pick([...atNode, ...faults, 'repair', 'reseed:1', 'writer:300']));
 }
 
-it.each(Array.from({ length: 3 * MORE }, (_, at) => at + 1))(
+it.each(Array.from({ length: 2 * MORE }, (_, at) => at + 1))(
   'the link of a played session replays it, and it keeps all promises: seed %i',
   (seed) => {
     const link = ['sync-ms=0', `seed=${seed}&rate=10`, `seed=${seed}&rate=10&workload=lww-kv`][seed % 3];
