@@ -130,7 +130,7 @@ describe('a cluster whose clients write large values', () => {
     ['60 clients with 100 KB', 15_000, 60, 100_000],
     ...soakOnly(['90 clients with 200 KB', 45_000, 90, 200_000] as const),
     ['12 clients with 1 MB', 28_000, 12, 1_000_000],
-  ])('serves large and small writes: %s', (_name, bytesPerMs, clients, bytes) => {
+  ] as const)('serves large and small writes: %s', (_name, bytesPerMs, clients, bytes) => {
     const { large, small } = load(bytesPerMs, clients, bytes);
     expect(shareOf(large)).toBeGreaterThan(0.99);
     expect(shareOf(small)).toBeGreaterThan(0.99);
