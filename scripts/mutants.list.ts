@@ -1043,6 +1043,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'keeps the log after the snapshot that is being sent, so that the follower can continue from it',
   },
   {
+    name: 'log truncated while a follower that catches up is silent for a moment',
+    file: 'machines/raft/checkpoints.ts',
+    search: '(!active && grace === 0) ||',
+    replace: '(!active && grace >= 0) ||',
+    test: 'test/regressions/follower-never-catches-up.test.ts',
+    title: 'a follower catches up during the writes',
+  },
+  {
     name: 'index in the log ignores truncated entries',
     file: 'machines/raft/log.ts',
     search: 'return log.entries.slice(from - index - 1, to - index);',

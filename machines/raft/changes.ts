@@ -83,13 +83,17 @@ export function appendChange(context: RaftContext, event: Change): Patch {
 }
 
 /**
- * The members are as requested already. The leader answers after a round of reads, which confirms that it still
- * leads.
+ * The members or the leader are as requested already. The leader answers after a round of reads, which confirms that it
+ * still leads.
  */
-export function queueConfirmation(context: RaftContext, { by, floor, change }: Change): Patch {
+export function queueConfirmation(context: RaftContext, event: Change | Transfer): Patch {
+  const by = event.by as Requester;
   const { node, incarnation, number } = by;
   const { reads } = context;
-  const read: QueuedRead = { origin: { node, incarnation, floor }, number, op: change, needsRound: true };
+  const op: QueuedRead['op'] =
+    event.type === 'change.requested' ? event.change : { type: 'transfer_leadership', to: event.to };
+  // The floor matters only for entries of the log.
+  const read: QueuedRead = { origin: { node, incarnation, floor: 0 }, number, op, needsRound: true };
   const waiting = [...reads.waiting, read];
   return { reads: { ...reads, waiting }, adminRequests: withRequest(context, by), decided: NOTHING_DECIDED };
 }
@@ -146,9 +150,14 @@ export function refuseChange(context: RaftContext, { by, change }: Change): read
   return rejection === null ? [] : [answerTo(context, by, rejection)];
 }
 
-/** Answers with the reason for the refusal, or with success if this node is to lead and already does. */
+/** Whether the request is new, and names this leader. */
+export function isTransferToSelf(context: RaftContext, event: Transfer): boolean {
+  return event.to === context.settings.id && isNewRequest(context, event);
+}
+
+/** Answers with the reason for the refusal. */
 export function answerTransfer(context: RaftContext, { by, to }: Transfer): readonly RaftEffect[] {
-  return by === undefined ? [] : [answerTo(context, by, transferOutcome(context, to))];
+  return by === undefined ? [] : [answerTo(context, by, rejectionOfTransfer(context, to))];
 }
 
 /** Whether the request is new, and for another voter. A recovering voter would not start the election. */
@@ -195,11 +204,6 @@ function withLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly 
     return known === undefined ? 0 : countedMatch(commitIndex, known);
   };
   return nodes.reduce((best, node) => (match(node) > match(best) ? node : best));
-}
-
-function transferOutcome(context: RaftContext, to: string): Outcome {
-  if (to === context.settings.id) return { type: 'transfer_leadership_ok' };
-  return rejectionOfTransfer(context, to);
 }
 
 function answerTo({ commitIndex }: RaftContext, by: Requester, outcome: Outcome): RaftEffect {

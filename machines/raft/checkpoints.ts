@@ -1,5 +1,5 @@
 import type { EventOf } from '../chart.ts';
-import { decide, type RaftContext, type Snapshots } from './context.ts';
+import { decide, type Progress, type RaftContext, type Snapshots } from './context.ts';
 import type { RaftEffect, RaftEvent } from './events.ts';
 import { compact, entryAt, type Log, lastIndex, termAt } from './log.ts';
 import { membershipAt, sinceBase } from './membership.ts';
@@ -63,6 +63,12 @@ export function withApplied(context: RaftContext, through: number, log = context
   return { checkpoint, checkpointing, appliedBytes: appliedBytes + bytes, incoming, recovering };
 }
 
+/** Makes the next checkpoint due, however little was applied since the last one. */
+export function hastenCheckpoint({ settings, snapshots }: RaftContext): Patch {
+  const appliedBytes = Math.max(snapshots.appliedBytes, settings.checkpointBytes);
+  return { snapshots: { ...snapshots, appliedBytes } };
+}
+
 export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readonly RaftEffect[] {
   return checkpoint === null ? NOTHING : [{ type: 'checkpoint', checkpoint }];
 }
@@ -104,16 +110,26 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  *     truncated    for the follower   tail        not in the checkpoint
  */
 function compactionPoint({ log, settings, progress }: RaftContext, index: number): number {
-  const { trailingEntries, checkpointEntries, checkpointBytes, retention = 4 } = settings;
+  const { trailingEntries, checkpointBytes, retainedBytes } = settings;
   let from = tailOf(log, index, trailingEntries, checkpointBytes);
   let earliest: number | null = null;
-  for (const { active, match, snapshot } of Object.values(progress)) {
+  for (const { active, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
-    if (!active || firstMissing >= from) continue;
-    earliest ??= tailOf(log, index, retention * checkpointEntries, retention * checkpointBytes);
+    if ((!active && grace === 0) || firstMissing >= from) continue;
+    earliest ??= tailOf(log, index, index, retainedBytes);
     if (firstMissing >= earliest) from = firstMissing;
   }
   return from - 1;
+}
+
+/**
+ * How many more checks of the quorum a follower may miss before the leader truncates the log that it needs. One message
+ * on a slow link, or the installation of a snapshot, can take longer than a check. Without this grace, each such pause
+ * would restart the transfer. A follower that was up to date gets none, so a crashed one costs no memory.
+ */
+export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
+  if (!progress.active) return Math.max(0, progress.grace - 1);
+  return progress.match < (snapshots.checkpoint?.index ?? 0) ? settings.graceChecks : 0;
 }
 
 /** The first entry of the longest tail that ends at `through` within both limits. */

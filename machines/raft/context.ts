@@ -52,6 +52,8 @@ export type Progress = {
   readonly windowBytes: number | null;
   /** The follower has answered since the last check of the quorum. */
   readonly active: boolean;
+  /** The follower catches up, and may miss so many more checks of the quorum: see `graceAfterCheck`. */
+  readonly grace: number;
   readonly due: Due;
   /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
   readonly quick: boolean;

@@ -271,6 +271,8 @@ export type RaftEvent =
     }
   /** The log is durable up to its entry at `index`, which is of `term`. */
   | { readonly type: 'log.durable'; readonly index: number; readonly term: number }
+  /** The node needs a checkpoint soon, because only a checkpoint frees the disk space of deleted data. */
+  | { readonly type: 'checkpoint.requested' }
   /** The checkpoint at `index` is durable. */
   | { readonly type: 'checkpoint.durable'; readonly index: number }
   /** The disk no longer has the checkpoint that `to` is receiving. */
@@ -296,8 +298,8 @@ export type QueuedRead = {
   readonly origin: Origin;
   /** The number of the request at its origin. */
   readonly number: number;
-  /** A change of members that changes nothing is answered like a read. */
-  readonly op: UnloggedOperation | ChangeMembersOperation;
+  /** A change of members that changes nothing, and a transfer to the leader itself, are answered like reads. */
+  readonly op: UnloggedOperation | AtMostOnceOperation;
   /** The size of a large value for which the node has room. */
   readonly bytes?: number;
   /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */

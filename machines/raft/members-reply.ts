@@ -5,12 +5,13 @@ import { recoveringMembers } from './recovery.ts';
 import type { MembershipAt } from './types.ts';
 
 /**
- * Answers a `members` request, or a `change_members` request that changes nothing. A leader adds how much of the log
+ * Answers a `members` request, or a change or transfer that changes nothing. A leader adds how much of the log
  * each member has. The answer contains only a membership that is certain to stay.
  */
 export function membersReply(context: RaftContext, op: AdminOperation, appliedIndex: number): Outcome {
   const { memberships, leader } = context;
   const { membership, index } = decided(memberships, appliedIndex);
+  if (op.type === 'transfer_leadership') return { type: 'transfer_leadership_ok' };
   if (op.type !== 'members') return { type: 'change_members_ok', membership, index };
   const recovering = recoveringMembers(context);
   const reply = { type: 'members_ok', membership, leader, index, match: matchOf(context) } as const;

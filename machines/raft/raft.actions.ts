@@ -78,6 +78,7 @@ export const raftActions = {
   reportRecovery: effects(recovery.reportRecovery),
 
   // Checkpoints and compaction
+  hastenCheckpoint: update(checkpoints.hastenCheckpoint),
   compactLog: update(checkpoints.compactLog),
   takeCheckpoint: effects(checkpoints.takeCheckpoint),
   persistCompaction: effects(checkpoints.persistCompaction),
@@ -104,7 +105,7 @@ export const raftActions = {
 
   // Changes of members
   appendChange: update('change.requested', changes.appendChange),
-  queueConfirmation: update('change.requested', changes.queueConfirmation),
+  queueConfirmation: update('change.requested', 'transfer.requested', changes.queueConfirmation),
   leaveJoint: update(changes.leaveJoint),
   planResignation: update(changes.planResignation),
   recordRequest: update('change.requested', 'transfer.requested', changes.recordRequest),
@@ -181,6 +182,7 @@ export const raftGuards = {
   mayCampaign: guard(election.mayCampaign),
   isNewRequest: guard('change.requested', 'transfer.requested', changes.isNewRequest),
   mayChange: guard('change.requested', changes.mayChange),
+  isTransferToSelf: guard('transfer.requested', changes.isTransferToSelf),
   changesNothing: guard('change.requested', changes.changesNothing),
   /** An entry of this term is committed, and a change of members is not complete. */
   isEstablishedInChange: guard(

@@ -48,7 +48,14 @@ export const leader = {
       actions: ['recordRequest', 'refuseChange'],
       description: 'The leader refuses this change, and says why.',
     },
-    'transfer.requested': { guard: 'isNewRequest', actions: ['recordRequest', 'answerTransfer'] },
+    'transfer.requested': [
+      {
+        guard: 'isTransferToSelf',
+        actions: 'queueConfirmation',
+        description: 'This node may have been deposed, so it answers only after a round of reads.',
+      },
+      { guard: 'isNewRequest', actions: ['recordRequest', 'answerTransfer'] },
+    ],
   },
   states: {
     establishing: {

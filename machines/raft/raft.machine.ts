@@ -100,6 +100,10 @@ export const raftMachine = setup({
       { actions: 'refuse' },
     ],
     'prevote.request': [{ guard: 'isUpToDate', actions: 'grant' }, { actions: 'refuse' }],
+    'checkpoint.requested': {
+      actions: 'hastenCheckpoint',
+      description: 'The next turn of a leader, or the next entries of a follower, start a checkpoint.',
+    },
     'checkpoint.durable': [
       {
         guard: 'isAwaited',

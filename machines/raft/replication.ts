@@ -1,6 +1,6 @@
 import { invariant } from '../assert.ts';
 import type { EventOf } from '../chart.ts';
-import { planCheckpoint, withApplied } from './checkpoints.ts';
+import { graceAfterCheck, planCheckpoint, withApplied } from './checkpoints.ts';
 import {
   type Decision,
   decide,
@@ -250,8 +250,9 @@ export function forgetActivity(context: RaftContext): Patch {
   const forget = (before: Progress) => {
     const progress = copyOf(before);
     progress.active = false;
-    // A follower that was silent gets no more chunks. When it is back, it says where to continue.
-    if (!before.active) progress.snapshot = null;
+    progress.grace = graceAfterCheck(context, before);
+    // The leader gives up the snapshot of a follower that stays silent. When it is back, it says where to continue.
+    if (!before.active && progress.grace === 0) progress.snapshot = null;
     return progress;
   };
   const progress = eachProgress(context, forget);

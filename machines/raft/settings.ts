@@ -25,10 +25,12 @@ export type RaftSettings = {
   /** The most entries before a checkpoint that stay in the log, for followers that are slightly behind. */
   readonly trailingEntries: number;
   /**
-   * A leader keeps up to so many checkpoint distances of log for followers that need it; 4 by default. A follower that
-   * needs more gets the latest snapshot instead, so the settings alone limit the log.
+   * A leader keeps up to so many bytes of log before its checkpoint, for followers that catch up. A follower that needs
+   * more gets the latest snapshot instead, so the settings alone limit the log.
    */
-  readonly retention?: number;
+  readonly retainedBytes: number;
+  /** A follower that catches up may miss so many checks of the quorum in a row, and keeps its snapshot and its log. */
+  readonly graceChecks: number;
 };
 
 /**
@@ -46,6 +48,8 @@ export const DEFAULT_LIMITS = {
   checkpointEntries: 10_000,
   checkpointBytes: 16 * 1024 * 1024,
   trailingEntries: 1000,
+  retainedBytes: 256 * 1024 * 1024,
+  graceChecks: 25,
 } as const;
 
 /**

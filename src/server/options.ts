@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
 import * as v from 'valibot';
 import type { AnyStateMachine } from 'xstate';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
@@ -126,6 +127,9 @@ export const DEFAULTS = {
   gossipIntervalMs: 500,
   tombstoneGraceMs: 3_600_000,
 } as const;
+
+/** A follower that catches up may be silent for so long before it has to start again. */
+const CATCH_UP_GRACE_MS = 10_000;
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
 
@@ -304,8 +308,9 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
       checkpointBytes: 6 * 1024 * 1024,
-      // Keep enough of the log that a follower can still catch up after a long snapshot transfer.
-      retention: 16,
+      // The log that is written during the transfer of a snapshot stays in the leader's memory.
+      retainedBytes: Math.floor(getHeapStatistics().heap_size_limit / 4),
+      graceChecks: Math.ceil(CATCH_UP_GRACE_MS / electionTimeoutMs),
       electionTimeoutMs,
       heartbeatMs,
     },

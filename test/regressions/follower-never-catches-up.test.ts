@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
-import { simulate } from '../../src/testing/simulator/log-run.ts';
-import { drawOptions } from '../../src/testing/simulator/options.ts';
+import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { LogRun, simulate } from '../../src/testing/simulator/log-run.ts';
+import { readMoves } from '../../src/testing/simulator/moves.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
 
 /**
  * Found by the simulator. A follower refused the last chunk of a snapshot for ever.
@@ -20,4 +22,35 @@ it('the identity of the cluster does not block a checkpoint', () => {
  */
 it('a follower notices an old copy whose log is long enough, but of an earlier term', () => {
   expect(simulate(drawOptions(122008375, 'ryw-kv')).failure).toBeNull();
+});
+
+/**
+ * A follower whose link was twice as fast as the writes received one snapshot after the other, and applied nothing.
+ *
+ * Cause: the leader kept only a few checkpoint distances of log for it. And it kept none if a checkpoint ended between
+ * a check of the quorum and the follower's next answer. The simulator checked followers only after the writes had ended.
+ */
+it('a follower catches up during the writes if its link is faster than they are', () => {
+  const options = {
+    ...drawOptions(1, 'ryw-kv'),
+    ...CALM,
+    ...{ nodes: 3, seconds: 30, opsPerSecond: 30, concurrency: 30, keys: 150, valueBytes: 20_000 },
+    checkpointEntries: 5,
+    trailingEntries: 0,
+    nemesis: readNemesis('bandwidth:1'),
+    moves: readMoves('1000:kill:n3,15000:start:n3'),
+  };
+  const run = new LogRun(options, () => {}, null);
+  const snapshots = new Set<unknown>();
+  let appendedMs = Number.POSITIVE_INFINITY;
+  run.network.onTransit = ({ dest, body, sentMs }) => {
+    if (dest !== 'n3' || sentMs < 15_000) return;
+    const { checkpoint, entries } = body as { checkpoint?: { index: number }; entries?: unknown[] };
+    if (checkpoint !== undefined) snapshots.add(checkpoint.index);
+    if (snapshots.size > 0 && entries?.length) appendedMs = Math.min(appendedMs, sentMs);
+  };
+  expect(run.run().failure, replayCommand(options)).toBeNull();
+  expect(snapshots.size).toBe(1);
+  expect(appendedMs).toBeGreaterThan(16_000);
+  expect(appendedMs).toBeLessThan(25_000);
 });

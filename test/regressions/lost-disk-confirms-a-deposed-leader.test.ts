@@ -71,8 +71,16 @@ describe('a deposed leader does not count a node without its disk', () => {
     expect(network.node('a').context.reads.pending).toHaveLength(1);
   });
 
+  it('for a transfer to the deposed leader itself', () => {
+    const network = deposeAndWipe(electFirst(createCluster()));
+    const by = { node: 'c', term: 1, incarnation: 2, number: 1 };
+    const effects = network.step('a', { type: 'transfer.requested', to: 'a', by });
+    expect([...effectsOf(effects, 'request.answered'), ...effectsOf(effects, 'reads.confirmed')]).toEqual([]);
+    expect(network.node('a').context.reads.pending).toHaveLength(1);
+  });
+
   it('for its answer to a snapshot', () => {
-    const network = electFirst(createCluster({ checkpointEntries: 2, trailingEntries: 0, retention: 0 }));
+    const network = electFirst(createCluster({ checkpointEntries: 2, trailingEntries: 0, retainedBytes: 0 }));
     const withoutC = partition(['a', 'b']);
     for (let number = 1; number <= 4; number += 1) {
       network.step('a', proposal({ from: 'a', term: 1, first: number }, write(number)));

@@ -206,6 +206,12 @@ export class RaftReplica {
     return lastIndex(this.raft.snapshot.context.log) > before;
   }
 
+  /** Starts a checkpoint soon: at once on a leader, and with the leader's next message on a follower. */
+  requestCheckpoint(): void {
+    this.#core.tell({ type: 'checkpoint.requested' });
+    this.endTurn();
+  }
+
   /** Starts a leadership transfer to the node `to`, if this node is the leader. */
   transferLeadership(to: string): void {
     this.#core.tell({ type: 'transfer.requested', to });

@@ -6,6 +6,7 @@ import type { Json } from '../../../machines/json.ts';
 import {
   decodeIdempotencyKey,
   ERROR,
+  isAtMostOnce,
   type LoggedOperation,
   type Outcome,
   type ReadActorOperation,
@@ -193,7 +194,7 @@ export class ReplicatedState {
       number,
       index: this.revision,
       outcome:
-        op.type === 'members' || op.type === 'change_members'
+        op.type === 'members' || isAtMostOnce(op)
           ? membersReply(context, op, this.#appliedIndex)
           : this.isRestoring
             ? RESTORING

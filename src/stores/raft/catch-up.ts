@@ -12,7 +12,7 @@ export type CatchUp = {
   /** Both rates cover the last few seconds. */
   readonly receivedBytesPerSecond: number;
   readonly writtenBytesPerSecond: number;
-  /** The follower receives less than the cluster writes, so it falls further behind. */
+  /** The follower receives less than the cluster writes, or it needs almost all log that the leader can keep. */
   readonly isTooSlow: boolean;
 };
 
@@ -36,6 +36,8 @@ type Sample = {
 
 /** The rates are averages over this many samples. A follower counts as too slow only after all of them. */
 const SAMPLES = 6;
+/** A follower that needs this share of the retained log will probably have to start again. */
+const RETAINED_SHARE = 0.8;
 
 /** Measures on the leader how far each follower is behind, and whether it gains on the log. */
 export class LagMeter {
@@ -82,7 +84,9 @@ export class LagMeter {
       const comparable = (earlier.get(follower) ?? []).filter((one) => isSameTransfer(one, sample));
       const samples = [...comparable, sample].slice(-SAMPLES);
       this.#samples.set(follower, samples);
-      const catchUp = { logBytes: sample.logBytes, snapshot, ...ratesOf(samples) };
+      const rates = ratesOf(samples);
+      const isTooSlow = rates.isTooSlow || sample.logBytes > RETAINED_SHARE * context.settings.retainedBytes;
+      const catchUp = { ...rates, logBytes: sample.logBytes, snapshot, isTooSlow };
       lags.push({ id: follower, lagEntries, catchUp });
     }
     this.#commitIndex = commitIndex;

@@ -1,5 +1,6 @@
 import type { SnapshotFrom } from 'xstate';
 import { invariant } from '../../../machines/assert.ts';
+import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { HANDLERS } from '../../maelstrom/handlers/index.ts';
@@ -10,6 +11,7 @@ import { someFault } from '../faults/grammar.ts';
 import { isServed } from '../histories/history.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { Availability, availabilityLimitMs } from './availability.ts';
+import { CatchUpChecker } from './catch-up-checker.ts';
 import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
@@ -53,6 +55,7 @@ export function simulate(
 export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
   readonly #invariants: Invariants;
   readonly #availability: Availability;
+  readonly #catchUp = new CatchUpChecker();
 
   constructor(
     options: SimulationOptions,
@@ -207,6 +210,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const snapshot = step.snapshot as RaftSnapshot;
     const { context } = snapshot;
     this.#invariants.check(host.name, viewOf(host, snapshot));
+    const before = step.before as RaftSnapshot | null;
+    if (before !== null) this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
     if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }
 }

@@ -19,6 +19,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'vote.request': 'refuses {from} its vote: it has voted in this term, or has a newer log.',
     'prevote.request isUpToDate': 'would vote for {from}, because it hears no leader either.',
     'prevote.request': 'would not vote for {from}, whose log may lack committed entries.',
+    'checkpoint.requested': '~takes its next checkpoint early, to free space on its disk.',
     'checkpoint.durable isAwaited': '~shortens its log, because a checkpoint is on its disk.',
     'checkpoint.durable': '~ignores a checkpoint that a snapshot has replaced.',
     'turn.ended': '~has nothing more to send, because it does not lead.',
@@ -74,6 +75,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'term.seen isDisruptive': 'ignores a candidate, because it still leads.',
     'prevote.request': 'would not vote for {from}, because it still leads.',
     'change.requested isNewRequest': 'refuses a change of members that is not safe now.',
+    'transfer.requested isTransferToSelf': 'confirms that it still leads, because a request names it as the leader.',
     'transfer.requested isNewRequest': 'answers a request to hand over, without starting a transfer.',
   },
   'raft.leader.establishing': {

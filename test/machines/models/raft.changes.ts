@@ -138,9 +138,9 @@ export function answersOperators({ before, event, after, effects, from, to }: Se
   else assert.deepEqual(after.context.adminRequests, before.context.adminRequests);
 }
 
-function refusal(part: Part, context: RaftContext, event: Transfer): Verdict | 'transfer_leadership_ok' {
+function refusal(part: Part, context: RaftContext, event: Transfer): Verdict {
   const { membership, settings } = context;
-  if (event.to === settings.id) return 'transfer_leadership_ok';
+  if (event.to === settings.id) return 'no change';
   if (![...membership.voters, ...membership.outgoing].includes(event.to)) return 14;
   return part === 'leader.serving' ? 'made' : 11;
 }

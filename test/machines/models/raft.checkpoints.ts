@@ -18,6 +18,7 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
 
   return function takesCheckpoints({ before, event, after, effects, from }) {
     const { context } = after;
+    if (event.type === 'checkpoint.requested') bytes = Math.max(bytes, context.settings.checkpointBytes);
     const earlierBytes = bytes;
     let taken: Checkpoint | null = null;
     for (const effect of effects) {
@@ -87,8 +88,8 @@ function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
 }
 
 /**
- * The log keeps entries within the configured limits, and more if an active follower needs them, up to four
- * times the checkpoint interval.
+ * The log keeps entries within the configured limits, and more for a follower that answers or is within its
+ * grace, up to `retainedBytes`.
  */
 function compactedThrough(context: RaftContext, index: number): number {
   const { log, settings, progress } = context;
@@ -96,13 +97,13 @@ function compactedThrough(context: RaftContext, index: number): number {
     index - from + 1 <= entries &&
     entriesBetween(context, from, index).reduce((sum, entry) => sum + entry.bytes, 0) <= bytes;
   const lacking = Object.values(progress)
-    .filter(({ active }) => active)
+    .filter(({ active, grace }) => active || grace > 0)
     .map(({ match, snapshot }) => (snapshot === null ? match : snapshot.checkpoint.index) + 1);
-  const { trailingEntries, checkpointEntries, checkpointBytes } = settings;
+  const { trailingEntries, checkpointBytes, retainedBytes } = settings;
   let from = index + 1;
   for (let first = index; first > log.base.index; first -= 1) {
     const isTail = fits(first, trailingEntries, checkpointBytes);
-    const isLacking = lacking.includes(first) && fits(first, 4 * checkpointEntries, 4 * checkpointBytes);
+    const isLacking = lacking.includes(first) && fits(first, Number.POSITIVE_INFINITY, retainedBytes);
     if (isTail || isLacking) from = first;
   }
   return from - 1;

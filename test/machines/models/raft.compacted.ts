@@ -30,7 +30,7 @@ function compacted(voters: readonly string[]): RaftInput {
     id: 'n1',
     voters,
     seed: 7,
-    settings: { checkpointEntries: 3, checkpointBytes: 500, trailingEntries: 2 },
+    settings: { checkpointEntries: 3, checkpointBytes: 500, trailingEntries: 2, retainedBytes: 1000, graceChecks: 2 },
     restored: {
       ...restored(1, [old(4), old(5), old(6)]),
       base: { index: 3, term: 1 },
@@ -94,6 +94,7 @@ export function compacting(bounds: Bounds): Model<Machine> {
     ...model,
     *events(snapshot) {
       yield* often(snapshot, 3);
+      yield { type: 'checkpoint.requested' };
       const isAlone = snapshot.context.peers.length === 0;
       const kinds = isAlone ? [...CAMPAIGN, 'log.durable', 'requests.proposed'] : FOLLOWING;
       for (const event of model.events(snapshot)) {

@@ -329,9 +329,11 @@ function acceptsRequests(seen: Seen): void {
   const writes = taken.entries.filter((entry) => !isHeld(entry)).map(({ op }) => [term, op]);
   const changes = membershipsAppended(seen).map((membership) => [term, { type: 'members', membership }]);
   assert.deepEqual(grown, leads(to) && !leads(from) ? [[term, null]] : [...writes, ...changes]);
-  if (leads(from) && leads(to) && (event.type === 'requests.proposed' || event.type === 'change.requested')) {
+  if (leads(from) && leads(to) && ['requests.proposed', 'change.requested', 'transfer.requested'].includes(event.type)) {
     const isConfirmed =
-      event.type === 'change.requested' && verdictOn(from, before.context, event) === 'no change';
+      event.type === 'transfer.requested'
+        ? event.to === before.context.settings.id && !isCopy(before.context, event)
+        : event.type === 'change.requested' && verdictOn(from, before.context, event) === 'no change';
     const reads = taken.reads.length + (isConfirmed ? 1 : 0);
     assert.equal(after.context.reads.waiting.length, before.context.reads.waiting.length + reads);
   }

@@ -165,10 +165,14 @@ function endsSnapshots({ before, event, after, effects }: Seen): void {
   assert.deepEqual([...ended].sort(), expected.sort());
   if (event.type !== 'quorum.timeout') return;
   for (const peer of Object.keys(is)) {
+    const { active = false, grace = 0, match = 0, snapshot = null } = was[peer] ?? {};
+    const isBehind = match < (before.context.snapshots.checkpoint?.index ?? 0);
+    const renewed = isBehind ? before.context.settings.graceChecks : 0;
+    assert.equal(is[peer]?.grace, active ? renewed : Math.max(0, grace - 1));
     assert.equal(
       is[peer]?.snapshot,
-      was[peer]?.active ? was[peer]?.snapshot : null,
-      'a follower that does not answer gets no chunks',
+      active || grace > 1 ? snapshot : null,
+      'a follower that stays silent loses its snapshot',
     );
   }
 }

@@ -158,7 +158,7 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     expect([restarted.context.commitIndex, restarted.appliedIndex]).toEqual([3, 3]);
   });
 
-  it('a leader keeps entries for a slow follower, up to four times the checkpoint interval', () => {
+  it('a leader keeps entries for a slow follower, up to a limit', () => {
     const commit = (chart: RaftChart, count: number) => {
       for (let i = 0; i < count; i += 1) {
         chart.step(proposal({ from: 'a', term: 1, first: chart.context.log.length }, write(i)));
@@ -172,7 +172,7 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     near.completeCheckpoint();
     expect(near.context.log.base.index).toBe(1);
 
-    const far = servingLeader(OFTEN);
+    const far = servingLeader({ settings: { ...OFTEN.settings, retainedBytes: 500 } });
     commit(far, 4);
     for (let i = 0; i < 4; i += 1) {
       far.completeCheckpoint();
@@ -309,8 +309,20 @@ describe('Paper figure 13: sending a snapshot', () => {
     expect(chart.context.log.base.index).toBe(5);
   });
 
+  it('keeps that log and the snapshot while the follower misses a few checks of the quorum', () => {
+    const chart = sendingLeader({ settings: { checkpointEntries: 3, trailingEntries: 0, graceChecks: 3 } });
+    chart.endTurn();
+    for (let checks = 0; checks < 3; checks += 1) {
+      expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toEqual([]);
+      acknowledgeAll(chart, ['c']);
+    }
+    chart.completeCheckpoint();
+    expect(chart.context.log.base.index).toBe(5);
+    expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toMatchObject([{ to: 'b' }]);
+  });
+
   it('a follower that does not answer gets heartbeats, and no chunks until it answers', () => {
-    const chart = sendingLeader();
+    const chart = sendingLeader({ settings: { graceChecks: 1 } });
     chart.endTurn();
     chart.step({ type: 'quorum.timeout' });
     acknowledgeAll(chart, ['c']);
