@@ -26,6 +26,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
+      - alert: ActorumDiskFilling
+        expr: actorum_disk_room_bytes < 0.1 * actorum_disk_total_bytes or predict_linear(actorum_disk_room_bytes[1h], 4 * 3600) < 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will soon be full. Delete data, or enlarge the disk."
+      - alert: ActorumDiskFull
+        expr: actorum_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, and writes are refused. Delete data, or enlarge the disk."
+      - alert: ActorumSlowFollower
+        expr: actorum_raft_too_slow == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot catch up. Its log has the rates. Do not stop another node."
       - alert: ActorumClockSkew
         expr: abs(actorum_clock_skew_seconds) > 1
         for: 10m

@@ -47,8 +47,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'lost disk: a change of nothing needs no round',
     file: 'machines/raft/changes.ts',
-    search: 'op: change, needsRound: true }',
-    replace: 'op: change }',
+    search: 'op, needsRound: true }',
+    replace: 'op }',
     test: 'test/regressions/lost-disk-confirms-a-deposed-leader.test.ts',
     title: 'changes nothing',
   },

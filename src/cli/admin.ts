@@ -1,4 +1,6 @@
 import { readHttpAddress } from '../host/http-address.ts';
+import { requestJson } from '../host/request-json.ts';
+import { isFields } from '../protocol/values.ts';
 import {
   AdminError,
   type Change,
@@ -11,6 +13,7 @@ import {
   transferLeadership,
 } from '../stores/raft/admin/changes.ts';
 import { connectHttp } from '../stores/raft/admin/http-transport.ts';
+import { formatBytes } from '../util/format.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import {
   actionOf,
@@ -45,6 +48,7 @@ const ADMIN = command(
   .addHelpText(
     'after',
     helpList('Actions:', [
+      ['init', 'found a new cluster whose nodes run with --manual-init. All first members must be running'],
       ['members', "show voters, learners, the leader, and how far each node's log reaches"],
       [
         'add NODE...',
@@ -53,6 +57,10 @@ const ADMIN = command(
       ['remove NODE...', 'remove nodes; the leader may be one of them. Stop their processes afterwards'],
       ['replace OLD,… NEW,…', 'add new nodes, wait until they have caught up, then swap all in one change'],
       ['transfer NODE', 'make this voter the leader'],
+      [
+        'compact',
+        'return the space of deleted data to the file system, on the node of --via. It keeps serving',
+      ],
       [
         'recover DIR...',
         'compare the data directories of stopped nodes, and say which log is the longest and what may be lost. With --accept-data-loss, that node becomes the only member of a new cluster',
@@ -71,7 +79,7 @@ Examples:
 Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.`,
   );
 
-const ACTIONS = ['members', 'add', 'remove', 'replace', 'transfer', 'recover'] as const;
+const ACTIONS = ['members', 'add', 'remove', 'replace', 'transfer', 'recover', 'init', 'compact'] as const;
 type Action = Exclude<(typeof ACTIONS)[number], 'recover'>;
 
 const HINT = 'try: npx actorum admin --help';
@@ -125,6 +133,8 @@ function recoverOptions(
  */
 function changeOf(action: Action, names: readonly string[], asLearners: boolean): Change {
   const expected = {
+    init: [0, 0],
+    compact: [0, 0],
     members: [0, 0],
     add: [1, 50],
     remove: [1, 50],
@@ -177,6 +187,11 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
     return fail(options, 0, `cannot connect to ${options.address.url}: ${(error as Error).message}`);
   }
   try {
+    if (options.action === 'init' || options.action === 'compact') {
+      const answer = await postToNode(options);
+      process.stdout.write(`${options.isJson ? JSON.stringify(answer) : describe(answer)}\n`);
+      return 0;
+    }
     const members = await carryOut(options, transport);
     process.stdout.write(options.isJson ? `${JSON.stringify(asJson(members))}\n` : table(members));
     return 0;
@@ -184,6 +199,27 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
     if (!(error instanceof AdminError)) throw error;
     return fail(options, error.code, error.message);
   }
+}
+
+type NodeAnswer =
+  | { readonly founded: boolean }
+  | { readonly beforeBytes: number; readonly afterBytes: number };
+
+/** Carries out an action that concerns only the asked node. */
+async function postToNode({ action, address, timeoutMs }: AdminOptions): Promise<NodeAnswer> {
+  if (action === 'compact') progress()('copying the data of the node');
+  const request = { ...address, method: 'POST', body: {}, timeoutMs };
+  const { status, body } = await requestJson(`${address.url}/${action}`, request).catch((error: Error) => {
+    throw new AdminError(0, `${error.message}; the node may still complete it`);
+  });
+  if (status === 200) return body as NodeAnswer;
+  const { code = 0, text = `the node has answered with ${status}` } = isFields(body) ? body : {};
+  throw new AdminError(Number(code), String(text));
+}
+
+function describe(answer: NodeAnswer): string {
+  if ('founded' in answer) return answer.founded ? 'The cluster is founded.' : 'The cluster exists already.';
+  return `The files of the node had ${formatBytes(answer.beforeBytes)}, and now have ${formatBytes(answer.afterBytes)}.`;
 }
 
 async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {

@@ -31,6 +31,10 @@ const SERVE = command(
     membersIn,
   )
   .option('--join <url>', 'become a member of a running cluster, through the HTTP address of any member')
+  .option(
+    '--manual-init',
+    'for production: with an empty directory, found no cluster, and wait for the others or for "actorum admin init"',
+  )
   .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
   .option('--http <address>', 'the address for applications and operators', DEFAULTS.http)
   .option(

@@ -5,8 +5,7 @@ import { partOfPackage } from '../host/package.ts';
 import type { NodeOptions } from '../replica/replica.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
-import type { DiskUse } from '../storage/files/disk-space.ts';
-import { openDirectory } from '../storage/files/durable-directory.ts';
+import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
 import { CheckedRecords } from '../storage/records.ts';
 import { type Found, recover } from '../storage/recovery.ts';
 import { StorageError } from '../storage/storage-error.ts';
@@ -19,8 +18,9 @@ import { HANDLERS } from './handlers/index.ts';
 const SCRUB = { records: 500, pauseMs: 20 } as const;
 
 /** The space that a data directory takes on its file system. */
-export type DirectorySpace = {
-  measure(): DiskUse;
+export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
+  /** Resolves when the database has dropped the records that the latest checkpoint has replaced or deleted. */
+  dropGarbage(): Promise<void>;
 };
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
@@ -60,7 +60,9 @@ export async function directoryStorage(
   warn: (text: string) => void,
   accept?: (superblock: Superblock) => void,
 ): Promise<NodeStorage> {
-  const { engine, measure, close } = await partOfPackage(() => openDirectory(path, accept));
+  const { engine, measure, fillBallast, flush, shrink, close } = await partOfPackage(() =>
+    openDirectory(path, accept),
+  );
   const codec = new CheckedRecords();
   let found: Found;
   try {
@@ -70,7 +72,7 @@ export async function directoryStorage(
     throw error;
   }
   for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
-  let disk: Disk | null = null;
+  let disk: DurableDisk<Uint8Array> | null = null;
   let isClosed = false;
   const timers = new NamedTimers();
   async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
@@ -81,9 +83,17 @@ export async function directoryStorage(
     }
     if (result !== false) warn(`${path}: ${result.text}`);
   }
+  async function dropGarbage(): Promise<void> {
+    if (disk === null || isClosed) return;
+    await synced(disk);
+    const isTaken = disk.markGarbage();
+    while (!isTaken() && !isClosed) await pause(SCRUB.pauseMs);
+    await synced(disk);
+    await flush();
+  }
   return {
     identity: found.superblock?.identity ?? null,
-    space: { measure },
+    space: { measure, fillBallast, shrink, dropGarbage },
     open(node, cluster, opened) {
       try {
         if (found.superblock !== null) checkWorkload(found.superblock, workload);

@@ -5,6 +5,8 @@ export type Notice = {
     | 'log restored'
     | 'catching up'
     | 'slow follower'
+    | 'disk full'
+    | 'disk free'
     | 'impossible message'
     | 'foreign message'
     | 'unreadable message'

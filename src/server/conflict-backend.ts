@@ -3,7 +3,7 @@ import { ActorTypes } from '../actors/actor-types.ts';
 import { notSupported, unavailable } from '../actors/errors.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { addConflictRoutes } from './conflict-routes.ts';
-import { addPeerMetrics, createMetricHelpers } from './metrics.ts';
+import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { conflictOperations } from './route-schemas.ts';
 import { addTraceRoute } from './trace-route.ts';
@@ -57,6 +57,7 @@ export function conflictBackend(node: ConflictNode): OpenBackend {
       gauge('healthy', '0 if the node has failed', () => (node.failure === null ? 1 : 0));
       gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
       gauge('conflict_store_keys', 'Keys on this node, tombstones included', () => node.size);
+      addDiskMetrics(registry, () => node.disk?.use);
       latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
       addPeerMetrics(registry, () => node.peers());
     },

@@ -3,6 +3,7 @@ import type { Observable } from 'rxjs';
 import type { ActorCount } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Backlog } from '../actors/ports.ts';
+import type { DiskUse } from '../storage/files/disk-space.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
 import { addHistogram, type Observe } from './histogram.ts';
@@ -158,7 +159,11 @@ function addHealthMetrics(registry: Registry, node: ServedNode): void {
       return snapshot ? snapshot.items / Math.max(1, snapshot.totalItems) : 0;
     },
   );
-  const disk = () => own()?.disk;
+  addDiskMetrics(registry, () => own()?.disk);
+}
+
+export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | undefined): void {
+  const { gauge } = createMetricHelpers(registry);
   gauge('disk_total_bytes', 'The size of the file system', () => disk()?.totalBytes ?? 0);
   gauge('disk_free_bytes', 'Space that this node can still take', () => disk()?.freeBytes ?? 0);
   gauge('disk_file_bytes', 'The size of the database and the journals', () => disk()?.fileBytes ?? 0);
@@ -168,7 +173,7 @@ function addHealthMetrics(registry: Registry, node: ServedNode): void {
     'How much the data can grow before writes are refused',
     () => disk()?.roomBytes ?? 0,
   );
-  gauge('disk_full', '1 if the cluster refuses writes because of this disk', () => (disk()?.isFull ? 1 : 0));
+  gauge('disk_full', '1 if writes are refused because of this disk', () => (disk()?.isFull ? 1 : 0));
 }
 
 /**

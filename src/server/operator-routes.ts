@@ -10,7 +10,7 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import { parseJsonBody } from './headers.ts';
 import { addResource, type RouteContext } from './route-context.ts';
 
-/** The Raft store's admin and health routes: `/health`, `/ready`, `/status`, `/members`, `/peers` and `/leader`. */
+/** The Raft store's routes for health checks and for operators. */
 
 const REQUEST_BYTES = 1024;
 const READY_MS = 1000;
@@ -73,6 +73,10 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
     },
     { POST: 'admin' },
   );
+
+  const admin = { POST: 'admin' } as const;
+  addResource(routes, '/init', { POST: async () => ({ founded: await node.init() }) }, admin);
+  addResource(routes, '/compact', { POST: () => node.compact() }, admin);
 
   addResource(routes, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });
 

@@ -41,6 +41,11 @@ export type NodeOptions = {
   /** Joins a running cluster. The value is the HTTP URL of any of its members. */
   readonly join?: string | undefined;
   /**
+   * With an empty data directory, the node founds no cluster by itself. It waits for its cluster, or for
+   * `actorum admin init`. So nodes that have lost their directories never start a second cluster.
+   */
+  readonly manualInit?: boolean | undefined;
+  /**
    * Runs the leaderless conflict store instead of Raft. Every node then accepts reads and writes without contacting
    * other nodes. See docs/conflict-store.md.
    */
@@ -184,6 +189,7 @@ const FIELDS = {
     ),
   ),
   join: v.optional(text('the HTTP address of a node, such as http://127.0.0.1:7070', isHttpUrl)),
+  manualInit: v.optional(v.boolean('true or false')),
   workload: v.optional(v.literal('lww-kv', 'lww-kv; leave it out for the Raft store')),
   mode: v.optional(v.picklist(MODES, inWords(MODES))),
   // A larger negative offset could give timestamps before 1970, which are invalid.
@@ -286,6 +292,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     conflict,
     members,
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
+    isManualInit: given.manualInit === true,
     dataDir: given.dataDir ?? join('actorum-data', id),
     stepTimeoutMs: checkStepTimeout(given, formatOption),
     maxPromises: given.maxPromises,
@@ -373,7 +380,7 @@ function checkConflictStore(given: Fields, formatOption: FormatOption): Conflict
     );
   }
   const stray =
-    (['actors', 'store', 'join', 'stepTimeoutMs'] as const).find(isGiven) ??
+    (['actors', 'store', 'join', 'manualInit', 'stepTimeoutMs'] as const).find(isGiven) ??
     (['electionTimeoutMs', 'heartbeatMs', 'maxPromises'] as const).find(
       (field) => given[field] !== DEFAULTS[field],
     );
@@ -408,7 +415,7 @@ function checkPostgres(given: Fields, formatOption: FormatOption) {
     );
   }
   const stray =
-    (['cluster', 'join', 'dataDir'] as const).find((field) => given[field] !== undefined) ??
+    (['cluster', 'join', 'manualInit', 'dataDir'] as const).find((field) => given[field] !== undefined) ??
     (['clusterName', 'electionTimeoutMs', 'heartbeatMs'] as const).find(
       (field) => given[field] !== DEFAULTS[field],
     );

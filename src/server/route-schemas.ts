@@ -335,11 +335,21 @@ export const OPERATIONS: Operations = {
       answer: OBJECT,
     },
   ],
+  'POST /init': [
+    { id: 'init', summary: 'Founds a cluster whose nodes wait for that', answer: fields({ founded: FLAG }) },
+  ],
+  'POST /compact': [
+    {
+      id: 'compact',
+      summary: 'Returns the space of deleted data on this node to its file system',
+      answer: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
+    },
+  ],
   'GET /peers': [
     {
       id: 'getPeers',
       summary: 'What a joining node must know',
-      answer: fields({ cluster: TEXT, addresses: OBJECT }),
+      answer: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
     },
   ],
   'GET /leader': [{ id: 'getLeader', summary: 'The leader', answer: fields({ leader: orNull(TEXT) }) }],

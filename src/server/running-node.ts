@@ -41,7 +41,12 @@ export function openInterface(options: ServeOptions, backend: OpenBackend, log: 
 }
 
 /** The kinds of notices that are no warnings. */
-const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set(['log restored', 'actor log', 'catching up']);
+const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set([
+  'log restored',
+  'actor log',
+  'catching up',
+  'disk free',
+]);
 
 export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
   const [type, id] = actor === undefined ? [] : splitName(actor);

@@ -4,10 +4,12 @@ import { filter, take } from 'rxjs';
 import type { ActorTypes } from '../actors/actor-types.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
+import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import { type NodeStorage, openStorage } from '../maelstrom/open-disk.ts';
 import { hashMembers } from '../replica/cluster-identity.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
+import { reserveOf } from '../storage/files/disk-space.ts';
 import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import { httpTransport } from '../stores/raft/admin/http-transport.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from '../stores/raft/joining.ts';
@@ -61,7 +63,15 @@ export async function serve(
   const isNew = storage.identity === null;
   const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
-  const voters = storage.identity?.cluster ?? (joins ? [] : listMemberNames(members, id));
+  const voters =
+    storage.identity?.cluster ?? (joins ? foundersWith(id, invitation) : listMemberNames(members, id));
+  if (options.isManualInit && isNew && voters.length === 1) {
+    await storage.close();
+    throw new UsageError(
+      `${options.dataDir} is empty, no member has called, and ${formatOption('manualInit')} forbids a new cluster`,
+      'start the other members first. To found a cluster with this node alone, start it once without that option',
+    );
+  }
   const disk = await open(storage, id, voters, log);
   if (disk === null) return null;
   const remembered = joinUrl === null ? null : readSavedInvitation(options.dataDir);
@@ -89,6 +99,7 @@ export async function serve(
     id,
     voters,
     joins: voters.length === 0,
+    isManualInit: options.isManualInit || joinUrl !== null,
     storage: disk,
     space: storage.space,
     transport,
@@ -96,15 +107,10 @@ export async function serve(
     types,
     sandbox,
     maxPromises: options.maxPromises,
-    settings,
+    settings: fitToDisk(settings, storage),
   });
   node = running;
-  if (joinUrl === null && voters.length === 0 && running.status().lastIndex === 0) {
-    log.warn(
-      `${id} belongs to an existing cluster, and waits for the data from its leader. ` +
-        'For a new cluster, stop all nodes and delete their directories',
-    );
-  }
+  if (joinUrl === null && running.status().lastIndex === 0) explainWaiting(options, voters, log);
   running.leaderChanges.subscribe(({ leader, term }) => {
     const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
@@ -129,19 +135,8 @@ export async function serve(
     await stop();
     throw error;
   });
-  if (joinUrl !== null && !isMember(running)) {
-    const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal: stopping.signal };
-    joinCluster(joinUrl, httpTransport({ url: joinUrl, ...access }), joining).then(
-      () => log.info('this node is a member of the cluster'),
-      (error: Error) => {
-        const text = `${formatOption('join')} ${joinUrl}: ${error.message}`;
-        if (stopping.signal.aborted) return;
-        // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
-        if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
-        else log.error(text);
-      },
-    );
-  }
+  if (joinUrl !== null && !isMember(running))
+    joinInBackground(running, { url: joinUrl, ...access }, options, log, stopping.signal);
   return {
     ...httpServer,
     id,
@@ -155,6 +150,53 @@ export async function serve(
       await httpServer.close();
       await stop();
     },
+  };
+}
+
+/** Asks the cluster to add this node. The node serves HTTP meanwhile. */
+function joinInBackground(
+  running: NetworkNode,
+  address: HttpAddress,
+  { id, formatOption }: ServeOptions,
+  log: Logger,
+  signal: AbortSignal,
+): void {
+  const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal };
+  joinCluster(address.url, httpTransport(address), joining).then(
+    () => log.info('this node is a member of the cluster'),
+    (error: Error) => {
+      const text = `${formatOption('join')} ${address.url}: ${error.message}`;
+      if (signal.aborted) return;
+      // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
+      if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
+      else log.error(text);
+    },
+  );
+}
+
+/** Logs what a node with an empty log waits for, unless it founds a cluster by itself. */
+function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly string[], log: Logger): void {
+  if (voters.length === 0) {
+    log.warn(
+      `${id} belongs to an existing cluster, and waits for the data from its leader. ` +
+        'For a new cluster, stop all nodes and delete their directories',
+    );
+  } else if (isManualInit) {
+    log.warn(
+      `${id} has no data, and waits for the leader of its cluster. For a new cluster, start all first members, and run: ` +
+        'npx actorum admin init --via URL',
+    );
+  }
+}
+
+/** On a small file system, the checkpoints under way must fit into the reserve, and the retained log beside the data. */
+function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): ServeOptions['settings'] {
+  if (space === null) return settings;
+  const { totalBytes } = space.measure();
+  return {
+    ...settings,
+    checkpointBytes: Math.min(settings.checkpointBytes, reserveOf(totalBytes) / 16),
+    retainedBytes: Math.min(settings.retainedBytes, totalBytes / 4),
   };
 }
 
@@ -193,7 +235,15 @@ async function serveConflictStore(
     await storage.close();
     throw error;
   });
-  const running = new ConflictNode({ ...settings, id, nodes, clusterName, storage: disk, transport });
+  const running = new ConflictNode({
+    ...settings,
+    id,
+    nodes,
+    clusterName,
+    storage: disk,
+    space: storage.space,
+    transport,
+  });
   node = running;
   running.notices.subscribe((notice) => logNotice(log, notice));
   const otherMode = settings.mode === 'lww' ? 'vv' : 'lww';
@@ -250,7 +300,7 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
  */
 async function guardFounder(
   node: NetworkNode,
-  { id, dataDir, formatOption }: ServeOptions,
+  { id, dataDir, isManualInit, formatOption }: ServeOptions,
   log: Logger,
 ): Promise<void> {
   // True until the first membership change. `actorum admin recover` counts as a membership change.
@@ -263,19 +313,25 @@ async function guardFounder(
       'the new cluster, stop the nodes of the other one, and start this node again';
     afterThisTurn(() => node.replica.halt(text));
   });
-  const hasGrown = () => node.status().membership.voters.length > 1;
+  const hasGrown = () => !isManualInit && node.status().membership.voters.length > 1;
   node.applied
     .pipe(filter(hasGrown), take(1))
     .subscribe(() =>
       log.warn(
         `${id} has founded this cluster, and might found another one after the loss of ${dataDir}; ` +
-          `add ${formatOption('join')} with the address of another member to its options`,
+          `add ${formatOption('manualInit')} to its options`,
       ),
     );
   // If a single-node cluster has saved peer addresses, those peers probably belong to another cluster, and made the
   // check above halt this node in an earlier run. Give them time to connect again before serving clients.
   if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
     await sleep(LISTENING_MS);
+}
+
+/** The first members of the cluster, if the joining node is one of several and has lost its directory; otherwise none. */
+function foundersWith(id: string, invitation: Invitation | null): readonly string[] {
+  const founders = invitation?.founders ?? [];
+  return founders.length > 1 && founders.includes(id) ? founders : [];
 }
 
 function listMemberNames(members: Addresses, id: string): readonly string[] {
@@ -299,8 +355,12 @@ async function openTransport(
 ): Promise<PeerTransport> {
   const file = join(dataDir, FILE);
   const onAddresses = (addresses: Addresses) => {
-    writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
-    renameSync(`${file}.new`, file);
+    try {
+      writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
+      renameSync(`${file}.new`, file);
+    } catch (error) {
+      options.onWarning(`the addresses of the other nodes are not saved: ${(error as Error).message}`);
+    }
   };
   const known = { ...readSavedInvitation(dataDir)?.addresses, ...peers };
   const address = members[options.id];

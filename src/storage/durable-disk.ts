@@ -146,6 +146,13 @@ export class DurableDisk<V> implements Disk {
     return this.#failure ?? !scrubber.isDone;
   }
 
+  /** @returns a function that tells whether commits have taken all records that are garbage now, or the disk has failed */
+  markGarbage(): () => boolean {
+    const isTaken = this.#garbage.mark();
+    this.#pump();
+    return () => this.#failure !== null || isTaken();
+  }
+
   /**
    * Reads and verifies the items of the conflict store. Must be called before the first write.
    * @throws StorageError when an item is damaged or missing

@@ -57,6 +57,9 @@ export class JournaledEngine implements Engine<Bytes> {
   #failure: DiskFailure | null = null;
   /** The number of writes that have not ended. */
   #writes = 0;
+  #isAppending = false;
+  /** The callbacks of `flush` that wait for the next move to the inner engine. */
+  readonly #flushes: Done[] = [];
   /** The callback of `stop`; null before that call. */
   #onStopped: (() => void) | null = null;
 
@@ -132,12 +135,21 @@ export class JournaledEngine implements Engine<Bytes> {
     this.#number += 1;
     const frame = serializeFrame({ number: this.#number, batch });
     this.#journalBytes += frame.length;
+    this.#isAppending = true;
     const appended = () => {
+      this.#isAppending = false;
       this.#top.put(batch);
       this.#foldIfDue();
       done(null);
     };
     this.#files.append(this.#journal, frame, this.#afterWrite(appended, done));
+  }
+
+  /** Moves all committed batches to the inner engine now, however few they are. */
+  flush(done: Done): void {
+    if (this.#failure !== null) return done(this.#failure);
+    this.#flushes.push(done);
+    this.#foldIfFlushed();
   }
 
   /** Calls back after the current commit and all work in the background. Later commits are ignored. */
@@ -158,8 +170,16 @@ export class JournaledEngine implements Engine<Bytes> {
     };
   }
 
+  /** The journals cannot change while a frame is being appended. Its end calls `#foldIfDue`. */
+  #foldIfFlushed(): void {
+    if (this.#flushes.length > 0 && !this.#isAppending && this.#onStopped === null) this.#foldIfDue();
+  }
+
   #foldIfDue(): void {
-    const isDue = this.#journalBytes >= this.#files.foldBytes || this.#top.size >= FOLD_RECORDS;
+    const isDue =
+      this.#flushes.length > 0 ||
+      this.#journalBytes >= this.#files.foldBytes ||
+      this.#top.size >= FOLD_RECORDS;
     if (!isDue || this.#standby === null) return;
     const full = this.#journal;
     this.#folding = this.#top;
@@ -167,17 +187,23 @@ export class JournaledEngine implements Engine<Bytes> {
     this.#journal = this.#standby;
     this.#journalBytes = 0;
     this.#standby = null;
+    const flushes = this.#flushes.splice(0);
+    const flushed: Done = (failure) => {
+      for (const done of flushes) done(failure);
+    };
     const folded = () => {
       this.#folding = null;
       this.#prepare(full);
+      flushed(null);
     };
-    fold(this.#inner, this.#folding, this.#number, this.#afterWrite(folded));
+    fold(this.#inner, this.#folding, this.#number, this.#afterWrite(folded, flushed));
   }
 
   /** Clears the journal that is used next. Until then, the current one grows. */
   #prepare(path: string): void {
     const cleared = () => {
       this.#standby = path;
+      this.#foldIfFlushed();
     };
     this.#files.clear(path, this.#afterWrite(cleared));
   }

@@ -29,9 +29,9 @@ async function grow(...ids: readonly string[]): Promise<void> {
   }
 }
 
-async function restartEmpty(id: string): Promise<void> {
+async function restartEmpty(id: string, ...options: readonly string[]): Promise<void> {
   rmSync(join(cluster.directory, id), { recursive: true });
-  await cluster.run(id);
+  await cluster.run(id, ...options);
 }
 
 // The node listens for one second of real time, which the others can miss on a stalled machine.
@@ -58,7 +58,7 @@ it('the first node notices a member that has no leader, and sends nothing', { re
 
 it('the first node stops when the members that it could not hear return', async () => {
   await grow('n2', 'n3');
-  expect(cluster.log('n1')).toContain('add --join');
+  expect(cluster.log('n1')).toContain('add --manual-init');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
   for (const id of ['n1', 'n2', 'n3']) await cluster.stopAbruptly(id);
   await restartEmpty('n1');
@@ -74,6 +74,44 @@ it('the first node stops when the members that it could not hear return', async 
   await cluster.run('n1', '--join', cluster.url('n2'));
   await cluster.ready('n1');
   expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
+});
+
+it('with --manual-init, a first node that began alone does not start without its directory and its members', async () => {
+  cluster = await EmbeddedCluster.plan(['n1']);
+  await expect(cluster.run('n1', '--manual-init')).rejects.toThrow('forbids a new cluster');
+});
+
+it('with --manual-init, only an operator founds a cluster, and a majority without directories waits', async () => {
+  const ids = ['n1', 'n2', 'n3'];
+  const options = ['--manual-init', '--election-timeout-ms', '200', '--heartbeat-ms', '40'];
+  /** Nodes report to each other a second after their start. Their elections would have ended by then. */
+  const statusAfterElections = async () => {
+    const status = async () => (await fetch(`${cluster.url('n1')}/status`)).json();
+    await expect.poll(status, PATIENCE).toMatchObject({ members: [{}, { isReachable: true }, {}] });
+    return status();
+  };
+  cluster = await EmbeddedCluster.plan(ids);
+  await Promise.all(ids.map((id) => cluster.run(id, ...options)));
+  expect(await statusAfterElections()).toMatchObject({ leader: null, term: 0 });
+  expect(cluster.log('n1')).toContain('actorum admin init');
+  expect(await admin('n2', 'init')).toContain('is founded');
+  await Promise.all(ids.map((id) => cluster.ready(id)));
+  expect(await admin('n1', 'init')).toContain('exists already');
+
+  for (const id of ids) await cluster.stopAbruptly(id);
+  await Promise.all(['n1', 'n2'].map((id) => restartEmpty(id, ...options)));
+  expect(await statusAfterElections()).toMatchObject({ leader: null, term: 0 });
+  await cluster.run('n3', ...options);
+  expect(await admin('n1', 'init')).toContain('exists already');
+});
+
+/** Cause: only `--cluster` named the first members, so such a node knew none, and never started an election. */
+it('a first member that returns empty with --join is a voter again', async () => {
+  cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
+  await cluster.stop('n3');
+  await restartEmpty('n3', '--join', cluster.url('n1'));
+  await cluster.ready('n3');
+  expect(await admin('n3', 'members', '--local')).toMatch(/^n3 +voter/m);
 });
 
 it('a removed node stays removed when it restarts', async () => {

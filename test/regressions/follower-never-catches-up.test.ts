@@ -32,25 +32,24 @@ it('a follower notices an old copy whose log is long enough, but of an earlier t
  */
 it('a follower catches up during the writes if its link is faster than they are', () => {
   const options = {
-    ...drawOptions(1, 'ryw-kv'),
+    ...drawOptions(1, 'lin-kv'),
     ...CALM,
-    ...{ nodes: 3, seconds: 30, opsPerSecond: 30, concurrency: 30, keys: 150, valueBytes: 20_000 },
-    checkpointEntries: 5,
+    ...{ nodes: 3, seconds: 28, opsPerSecond: 12, concurrency: 80, keys: 80, valueBytes: 20_000 },
+    checkpointEntries: 2,
     trailingEntries: 0,
-    nemesis: readNemesis('bandwidth:1'),
-    moves: readMoves('1000:kill:n3,15000:start:n3'),
+    nemesis: readNemesis('bandwidth:0.4'),
+    moves: readMoves('500:kill:n3,20000:start:n3'),
   };
   const run = new LogRun(options, () => {}, null);
   const snapshots = new Set<unknown>();
   let appendedMs = Number.POSITIVE_INFINITY;
   run.network.onTransit = ({ dest, body, sentMs }) => {
-    if (dest !== 'n3' || sentMs < 15_000) return;
+    if (dest !== 'n3' || sentMs < 20_000) return;
     const { checkpoint, entries } = body as { checkpoint?: { index: number }; entries?: unknown[] };
     if (checkpoint !== undefined) snapshots.add(checkpoint.index);
     if (snapshots.size > 0 && entries?.length) appendedMs = Math.min(appendedMs, sentMs);
   };
   expect(run.run().failure, replayCommand(options)).toBeNull();
   expect(snapshots.size).toBe(1);
-  expect(appendedMs).toBeGreaterThan(16_000);
-  expect(appendedMs).toBeLessThan(25_000);
+  expect(appendedMs).toBeLessThan(27_000);
 });

@@ -15,6 +15,8 @@ import { freePorts } from '../support/served-cluster.ts';
  */
 export class EmbeddedCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'actorum-embedded-'));
+  /** The data directories of nodes that do not use the folder of their name in `directory`. */
+  readonly dataDirs = new Map<string, string>();
   readonly #nodes = new Map<string, Serving>();
   readonly #httpPorts = new Map<string, number>();
   readonly #logs = new Map<string, string>();
@@ -22,18 +24,29 @@ export class EmbeddedCluster {
 
   /** Starts a cluster of these nodes, and waits until all of them are ready. */
   static async start(ids: readonly string[], ...options: readonly string[]): Promise<EmbeddedCluster> {
-    const cluster = new EmbeddedCluster();
-    onTestFinished(() => cluster.#end());
-    const ports = await freePorts(2 * ids.length);
-    cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
-    for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i] as number);
+    const cluster = await EmbeddedCluster.plan(ids);
     await Promise.all(ids.map((id) => cluster.run(id, ...options)));
     await Promise.all(ids.map((id) => cluster.ready(id)));
     return cluster;
   }
 
+  /** Finds addresses for these nodes, and starts none. */
+  static async plan(ids: readonly string[]): Promise<EmbeddedCluster> {
+    const cluster = new EmbeddedCluster();
+    onTestFinished(() => cluster.#end());
+    const ports = await freePorts(2 * ids.length);
+    cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
+    for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i] as number);
+    return cluster;
+  }
+
   url(id: string): string {
     return `http://127.0.0.1:${this.#httpPorts.get(id)}`;
+  }
+
+  /** The port at which the other nodes reach a first member. */
+  peerPort(id: string): number {
+    return Number(new RegExp(`${id}=[^:]*:(\\d+)`).exec(this.#members)?.[1]);
   }
 
   /** What a node has logged, in all its incarnations. */
@@ -44,7 +57,8 @@ export class EmbeddedCluster {
   /** Starts a node, also again. @throws Error with its log if it refuses to start */
   async run(id: string, ...options: readonly string[]): Promise<void> {
     const arrival = options.includes('--join') ? [] : ['--cluster', this.#members];
-    const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', join(this.directory, id)];
+    const dataDir = this.dataDirs.get(id) ?? join(this.directory, id);
+    const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', dataDir];
     const checked = readServeOptions([...own, ...arrival, ...options], {});
     const log = createLogger('info', (line) => this.#logs.set(id, this.log(id) + line));
     const serving = checked && (await serve(checked, new ActorTypes([]), log, false));

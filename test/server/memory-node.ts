@@ -42,6 +42,8 @@ export class MemoryNode implements ServedNode {
   };
   readonly invitation = () => ({ cluster: 'test', addresses: { n1: '127.0.0.1:7071' } });
   readonly health = () => ({ node: 'n1', leader: 'n1', term: 3, members: [], warnings: [] });
+  readonly init = async () => false;
+  readonly compact = async () => ({ beforeBytes: 0, afterBytes: 0 });
   index = 0;
   /** The answers to the next requests, instead of their outcomes. */
   failures: { code: number; text: string }[] = [];

@@ -24,6 +24,13 @@ describe('the HTTP interface for operators', () => {
       status: 503,
       body: { code: 11, text: 'there is no leader', applied: false },
     });
+    server.node.state = { isRecovering: true };
+    expect((await ask('/ready')).body).toMatchObject({ text: expect.stringContaining('does not vote') });
+    server.node.reaches = async () => false;
+    expect(await ask('/ready')).toMatchObject({
+      status: 503,
+      body: { text: expect.stringContaining('catching up') },
+    });
     server.node.state = { failure: 'the disk is full' };
     for (const path of ['/health', '/ready']) {
       expect(await ask(path)).toMatchObject({ status: 503, body: { text: 'the disk is full' } });

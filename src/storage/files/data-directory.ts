@@ -63,19 +63,22 @@ function read(path: string): string | null {
  */
 
 /** The names of all files in a data directory. A directory with other files is refused. */
-const OURS = /^(?:data\.mdb|lock\.mdb|journal\.[01]|holder\.\d+(?:\.new)?|addresses\.json)$/;
+const OURS =
+  /^(?:data\.mdb|lock\.mdb|journal\.[01]|holder\.\d+(?:\.new)?|addresses\.json(?:\.new)?|ballast|compacting)$/;
 const HOLDER = /^holder\.(\d+)$/;
 const MAX_ATTEMPTS = 100;
 
 /**
  * Creates the directory if it is missing, and locks it for this process.
  *
+ * @param makeRoom called before the first write
  * @returns a function that releases the lock; the end of the process releases it, too
  * @throws StorageError when another process has the lock, or the path is not a node's directory or cannot be written
  */
-export function holdDirectory(directory: string): () => void {
+export function holdDirectory(directory: string, makeRoom = () => {}): () => void {
   return explaining(() => {
     makeDirectory(directory, OWNER_ONLY);
+    makeRoom();
     // Written in full before it gets its final name, because other processes must never read an incomplete lock file.
     const own = join(directory, `holder.${process.pid}.new`);
     writeFileSync(own, JSON.stringify(ownMark()));

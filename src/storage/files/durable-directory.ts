@@ -1,16 +1,27 @@
-import { dirname, resolve } from 'node:path';
+import { rmSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
 import { CheckedRecords } from '../records.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
 import { holdDirectory, keepPrivate } from './data-directory.ts';
 import { DiskSpace, type DiskUse } from './disk-space.ts';
-import { openJournal, syncDirectory, viewJournal } from './journal-file.ts';
-import { LmdbEngine } from './lmdb-engine.ts';
+import { openJournal, PREPARED_BYTES, syncDirectory, viewJournal } from './journal-file.ts';
+import { COPY_FOLDER, LmdbEngine } from './lmdb-engine.ts';
 
 /** The storage engine of a node's directory, which this process has locked. */
 export type DurableDirectory = {
   readonly engine: Engine<Uint8Array>;
   measure(): DiskUse;
+  /** @see DiskSpace.fillBallast */
+  fillBallast(): void;
+  /** Moves all committed batches from the journal to the database. The pages of removed records are then unused. */
+  flush(): Promise<void>;
+  /**
+   * Returns the unused pages of the database to the file system.
+   * @throws Error if the file system has no space for a copy of the used pages
+   */
+  shrink(): Promise<void>;
   /** Waits for running commits, and releases the directory. */
   close(): Promise<void>;
 };
@@ -26,12 +37,14 @@ export async function openDirectory(
   accept?: (superblock: Superblock) => void,
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
-  const giveBack = holdDirectory(directory);
+  const giveBack = holdDirectory(directory, () => space.makeRoomToStart(PREPARED_BYTES));
   let database: LmdbEngine | undefined;
   try {
+    rmSync(join(directory, COPY_FOLDER), { recursive: true, force: true });
     // LMDB creates files that other users can read. So the directory is protected before, and the files afterwards.
     keepPrivate(directory);
     database = await LmdbEngine.open(directory);
+    database.beforeCommit = (bytes) => space.makeRoom(bytes);
     if (accept !== undefined) {
       const { newest } = readSuperblocks(viewJournal(directory, database), new CheckedRecords(), () => true);
       if (newest !== null) accept(newest);
@@ -44,6 +57,9 @@ export async function openDirectory(
     return {
       engine,
       measure: () => space.measure(opened.usedBytes),
+      fillBallast: () => space.fillBallast(),
+      flush: () => new Promise((flushed) => engine.flush(() => flushed())),
+      shrink: () => shrink(opened, space),
       async close() {
         await engine.close();
         giveBack();
@@ -54,4 +70,19 @@ export async function openDirectory(
     giveBack();
     throw error;
   }
+}
+
+/** A copy of the database needs this much beside the used pages, and the journals need it meanwhile. */
+const COPY_MARGIN_BYTES = 2 * 1024 * 1024;
+
+async function shrink(database: LmdbEngine, space: DiskSpace): Promise<void> {
+  const neededBytes = database.usedBytes + COPY_MARGIN_BYTES;
+  const { freeBytes } = space.measure(database.usedBytes);
+  if (freeBytes < neededBytes) {
+    throw new Error(
+      `a copy of the data needs ${formatBytes(neededBytes)}, and ${formatBytes(freeBytes)} are free; delete more data, or free other space`,
+    );
+  }
+  space.makeRoom(neededBytes);
+  await database.shrink();
 }

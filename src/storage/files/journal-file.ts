@@ -12,7 +12,7 @@ import { StorageError } from '../storage-error.ts';
  * The size of a new journal, which is filled with zeros. Overwriting existing bytes makes a sync faster than
  * extending the file.
  */
-const PREPARED_BYTES = 4 * 1024 * 1024;
+export const PREPARED_BYTES = 4 * 1024 * 1024;
 const ZEROS = new Uint8Array(512 * 1024);
 
 /**
@@ -35,7 +35,10 @@ type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
  * Puts the journal of a directory in front of its database. Closing the result closes both.
  * @throws StorageError when a batch is damaged or missing, or a write fails
  */
-export async function openJournal(directory: string, inner: OpenEngine): Promise<OpenEngine> {
+export async function openJournal(
+  directory: string,
+  inner: OpenEngine,
+): Promise<JournaledEngine & OpenEngine> {
   const files = new DirectoryJournal(directory);
   const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
     JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new CheckedRecords())),

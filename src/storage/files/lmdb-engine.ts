@@ -1,11 +1,12 @@
-import { closeSync, fstatSync, openSync, readSync, statfsSync } from 'node:fs';
-import { join } from 'node:path';
-import type { Database, RootDatabaseOptions } from 'lmdb';
+import { closeSync, fstatSync, openSync, readSync, renameSync, statfsSync } from 'node:fs';
+import { mkdir, open as openFile, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { RESTORE, StorageError } from '../storage-error.ts';
-import { ADVICE } from './journal-file.ts';
+import { ADVICE, syncDirectory } from './journal-file.ts';
 
 /**
  * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
@@ -178,8 +179,11 @@ function number64(bytes: Buffer, position: number): number {
   return bytes.readUInt32LE(position) + bytes.readUInt32LE(position + 4) * 2 ** 32;
 }
 
+/** The folder of a data directory in which `LmdbEngine.shrink` writes its copy. */
+export const COPY_FOLDER = 'compacting';
+
 type Bytes = Uint8Array;
-type Store = Database<Buffer, Buffer>;
+type Store = RootDatabase<Buffer, Buffer>;
 
 /**
  * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
@@ -187,8 +191,12 @@ type Store = Database<Buffer, Buffer>;
  * earlier.
  */
 export class LmdbEngine implements Engine<Bytes> {
-  readonly #db: Store;
+  #db: Store;
   readonly #file: string;
+  /** Settles when the latest commit or compaction has ended. Each waits for the one before it. */
+  #latest: Promise<unknown> = Promise.resolve();
+  /** Called before each commit, with about the space that it may need. */
+  beforeCommit: (bytes: number) => void = () => {};
 
   private constructor(db: Store, file: string) {
     this.#db = db;
@@ -251,18 +259,8 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
-    const db = this.#db;
-    const committed = db.batch(() => {
-      for (const [key, value] of batch) {
-        if (value === null) db.remove(bytesOf(key));
-        else db.put(bytesOf(key), value as Buffer);
-      }
-    });
-    committed.then(
-      () => {
-        db.resetReadTxn();
-        done(null);
-      },
+    this.#inTurn(() => this.#write(batch)).then(
+      () => done(null),
       (error: CommitError) => {
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
@@ -273,9 +271,61 @@ export class LmdbEngine implements Engine<Bytes> {
     );
   }
 
+  /**
+   * Replaces the file by a copy without unused pages. Reads continue meanwhile, and commits wait. After a crash, the
+   * directory has the old file or the new one, with the same records.
+   * @throws Error if the copy cannot be written. The old file then stays in use
+   */
+  shrink(): Promise<void> {
+    const folder = join(dirname(this.#file), COPY_FOLDER);
+    return this.#inTurn(() =>
+      this.#replaceByCopy(folder).finally(() => rm(folder, { recursive: true, force: true })),
+    );
+  }
+
   /** Waits for running commits, and closes the database. */
-  async close(): Promise<void> {
-    await this.#db.close();
+  close(): Promise<void> {
+    return this.#inTurn(() => this.#db.close());
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const result = this.#latest.then(work);
+    this.#latest = result.catch(() => {});
+    return result;
+  }
+
+  async #write(batch: readonly Put<Bytes>[]): Promise<void> {
+    const db = this.#db;
+    // In the worst case, each record changes a page of its own.
+    this.beforeCommit(
+      batch.reduce((sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0), 16 * PAGE_BYTES),
+    );
+    await db.batch(() => {
+      for (const [key, value] of batch) {
+        if (value === null) db.remove(bytesOf(key));
+        else db.put(bytesOf(key), value as Buffer);
+      }
+    });
+    db.resetReadTxn();
+  }
+
+  async #replaceByCopy(folder: string): Promise<void> {
+    const old = this.#db;
+    await mkdir(folder, { mode: 0o700 });
+    await old.backup(folder, true);
+    const file = await openFile(join(folder, 'data.mdb'), 'r+');
+    await Promise.all([file.chmod(0o600), file.sync()]).finally(() => file.close());
+    // The copy is opened before it gets its name, because reads cannot wait. It keeps the lock file of its folder.
+    const copy = await LmdbEngine.open(folder);
+    try {
+      renameSync(copy.#file, this.#file);
+    } catch (error) {
+      await copy.close();
+      throw error;
+    }
+    this.#db = copy.#db;
+    await syncDirectory(dirname(this.#file));
+    await old.close();
   }
 }
 

@@ -9,15 +9,17 @@ import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/cloc
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
+import type { DirectorySpace } from '../../maelstrom/open-disk.ts';
 import { keyValueProtocol } from '../../protocol/messages.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
 import { sortable } from '../../replica/raft/key-registers.ts';
 import { type OpenedDisk, type StoreOptions, Streams } from '../../replica/replica.ts';
-import { listen } from '../../runtime/chart-actor.ts';
+import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { decodeContext, encodeContext } from './contexts.ts';
 
@@ -36,11 +38,14 @@ export type ConflictNodeOptions = ConflictSettings & {
    */
   readonly clusterName: string;
   readonly storage: OpenedDisk;
+  /** Null or left out for storage in memory. */
+  readonly space?: DirectorySpace | null;
   readonly transport: PeerTransport;
 };
 
 /** The client id of the requests that this process submits to its own replica. */
 const CLIENT = 'application';
+const DISK_CHECK_MS = 1000;
 
 /**
  * A node of `actorum serve --workload lww-kv`. It connects a conflict store replica to real clocks and sockets, and
@@ -56,6 +61,8 @@ export class ConflictNode {
   readonly notices: Observable<Notice>;
   /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs = new Subject<number>();
+  /** Null without a data directory. */
+  readonly disk: DiskWatch | null;
   readonly #replica: ConflictStoreReplica;
   readonly #transport: PeerTransport;
   readonly #wire: PeerWire;
@@ -66,9 +73,11 @@ export class ConflictNode {
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
   #isTurnDue = false;
+  /** A client has deleted a key since the last check of the disk. */
+  #hasDeleted = false;
 
   constructor(options: ConflictNodeOptions) {
-    const { id, nodes, clusterName, storage, transport, clockOffsetMs, ...settings } = options;
+    const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
     this.id = id;
     this.nodes = nodes;
     this.mode = settings.mode;
@@ -109,6 +118,18 @@ export class ConflictNode {
     });
     replica.start();
     replica.endTurn();
+    this.disk = space && new DiskWatch(id, space, (notice) => emit(this.#streams.notices, notice));
+    if (space !== null) this.#watchDisk(space);
+  }
+
+  #watchDisk(space: DirectorySpace): void {
+    this.#timers.set('disk', DISK_CHECK_MS, () => {
+      this.#watchDisk(space);
+      this.disk?.tick();
+      // A full disk gets too few writes for the deletions to leave the journal.
+      if (this.#hasDeleted && this.disk?.use.isFull) void space.dropGarbage();
+      this.#hasDeleted = false;
+    });
   }
 
   get openRequests(): number {
@@ -130,6 +151,12 @@ export class ConflictNode {
       const text = `${this.id} accepts no more requests: ${this.failure}`;
       return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
     }
+    if ('value' in op && this.disk?.use.isFull) {
+      const text = describeFullDisk(this.id, this.disk.use);
+      return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
+    }
+    this.#hasDeleted ||= op.type.endsWith('delete');
+    this.disk?.countWritten(bytes);
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     return new Promise((resolve) => {
       this.#lastId += 1;

@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
+import { lastIndex } from '../../../machines/raft/log.ts';
 import { isVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import { monotonicMs } from '../../host/clock.ts';
@@ -9,8 +10,9 @@ import type { Notice } from '../../protocol/notice.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
-import { formatBytes } from '../../util/format.ts';
+import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
+import type { FullestDisk } from './growth-gate.ts';
 
 /** One member in the answer of `GET /status`. A field is null while this node has no recent report with it. */
 export type MemberHealth = {
@@ -43,6 +45,7 @@ const count = v.pipe(v.number(), v.finite());
 const REPORT = v.object({
   version: v.string(),
   appliedIndex: count,
+  hasLog: v.boolean(),
   isRecovering: v.boolean(),
   disk: v.nullable(
     v.object({
@@ -80,15 +83,13 @@ export const REPORT_MS = 1000;
 const STALE_MS = 5000;
 /** The interval between two log lines about one follower that catches up. */
 const PROGRESS_MS = 5000;
-/** Between two ticks, the disk is also measured after each so many bytes of applied entries. */
-const MEASURED_BYTES = 256 * 1024;
 
 export type HealthHost = {
   readonly id: string;
   readonly replica: RaftReplica;
   readonly transport: PeerTransport;
   /** Null for a node without a data directory. */
-  measureDisk(): DiskUse | null;
+  readonly disk: DiskWatch | null;
   notify(notice: Notice): void;
 };
 
@@ -103,13 +104,10 @@ export class HealthMonitor {
   /** The followers whose catch-up is in the log, with the time and the kind of the latest line. */
   readonly #logged = new Map<string, { readonly atMs: number; readonly isTooSlow: boolean }>();
   readonly #version = packageVersion();
-  #disk: DiskUse | null;
   #followers: Report['followers'] = [];
-  #unmeasuredBytes = 0;
 
   constructor(host: HealthHost) {
     this.#host = host;
-    this.#disk = host.measureDisk();
   }
 
   /** Measures this node, reports to the other members, and logs the progress of followers. */
@@ -118,19 +116,34 @@ export class HealthMonitor {
     const { context } = replica.raft.snapshot;
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
     this.#followers = this.#meter.measure(context, reachable, (to) => replica.sentTo(to), monotonicMs());
-    this.#measureDisk();
+    this.#host.disk?.tick();
     this.#sendReport();
     this.#logCatchUps();
   }
 
-  /** Counts applied entries. Fast writes can fill a disk between two ticks. */
+  /** Counts applied entries. The other members learn at once if these have filled the disk. */
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
-    this.#unmeasuredBytes += bytes;
-    if (this.#unmeasuredBytes < MEASURED_BYTES) return;
-    const wasFull = this.#disk?.isFull;
-    this.#measureDisk();
-    if (this.#disk?.isFull !== wasFull) this.#sendReport();
+    const { disk } = this.#host;
+    const wasFull = disk?.use.isFull;
+    disk?.countWritten(bytes);
+    if (disk?.use.isFull !== wasFull) this.#sendReport();
+  }
+
+  /** The reachable member with the least room; null if none has a data directory. */
+  fullestDisk(): FullestDisk | null {
+    const { id: self, replica, disk: own } = this.#host;
+    let fullest = own && { id: self, disk: own.use };
+    for (const id of replica.raft.snapshot.context.peers) {
+      const disk = this.#reportOf(id)?.disk;
+      if (disk && (fullest === null || disk.roomBytes < fullest.disk.roomBytes)) fullest = { id, disk };
+    }
+    return fullest;
+  }
+
+  /** Whether a member has any log entries; null if it does not answer. */
+  hasLog(node: string): boolean | null {
+    return this.#reportOf(node)?.hasLog ?? null;
   }
 
   /** Takes the reports out of the lines that a peer has sent, and returns the other lines. */
@@ -193,8 +206,9 @@ export class HealthMonitor {
     return {
       version: this.#version,
       appliedIndex: state.appliedIndex,
+      hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
-      disk: this.#disk,
+      disk: this.#host.disk?.use ?? null,
       followers: this.#followers,
     };
   }
@@ -205,11 +219,6 @@ export class HealthMonitor {
     const text = JSON.stringify({ report: this.#ownReport() });
     for (const { id, isConnected } of transport.peers())
       if (isConnected && peers.includes(id)) transport.send(id, text);
-  }
-
-  #measureDisk(): void {
-    this.#unmeasuredBytes = 0;
-    this.#disk = this.#host.measureDisk();
   }
 
   /** The leader logs the progress of each follower, and a follower logs its own. */
@@ -235,11 +244,4 @@ export class HealthMonitor {
 
 function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
-}
-
-function describeFullDisk(node: string, { freeBytes, totalBytes }: DiskUse): string {
-  return (
-    `the disk of ${node} is almost full (${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free), so the ` +
-    'cluster takes only reads, deletions and backups. Free space there, or delete data and run "actorum admin compact"'
-  );
 }

@@ -1,6 +1,5 @@
 import { type JsonRequest, requestJson } from '../../host/request-json.ts';
 import { isFields } from '../../protocol/values.ts';
-import type { Addresses } from '../../transport/peer-transport.ts';
 import { UsageError } from '../../util/usage.ts';
 import { changeMembers, fetchMembers, listMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
@@ -26,7 +25,7 @@ export async function fetchInvitation(
     throw new UsageError(`${join}: ${error.message}`, 'name the HTTP address of a running member');
   });
   if (status === 200 && isFields(body) && isFields(body.addresses) && typeof body.cluster === 'string') {
-    return { cluster: body.cluster, addresses: body.addresses as Addresses };
+    return body as Invitation;
   }
   if (status === 401 || status === 403) {
     throw new UsageError(

@@ -5,6 +5,7 @@ import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import { ActorMonitor, type Measurement } from '../../actors/actor-monitor.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
+import { notSupported } from '../../actors/errors.ts';
 import type { Sandbox } from '../../actors/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
@@ -12,12 +13,17 @@ import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import type { DirectorySpace } from '../../maelstrom/open-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
+import type { Notice } from '../../protocol/notice.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS } from '../../runtime/ports.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
+import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
+import { type Compaction, Compactor } from './compaction.ts';
+import { Founding } from './founding.ts';
+import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { CLIENT, ClusterNode } from './node.ts';
 import { checkReadiness } from './readiness.ts';
@@ -29,6 +35,8 @@ export type NetworkNodeOptions = {
   readonly voters: readonly string[];
   /** If true, the node starts outside any cluster and waits for a leader to add it. */
   readonly joins: boolean;
+  /** If true, a node with an empty log founds a cluster only in `init`. */
+  readonly isManualInit?: boolean;
   readonly storage: OpenedDisk;
   /** Null or left out for storage in memory. */
   readonly space?: DirectorySpace | null;
@@ -62,6 +70,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #wire: PeerWire;
   readonly #timers: NamedTimers;
   readonly #health: HealthMonitor;
+  readonly #gate: GrowthGate;
+  readonly #founding: Founding;
+  readonly #compactor: Compactor | null;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
@@ -109,13 +120,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.syncs = syncs.asObservable();
     this.measurements = monitor.measurements.asObservable();
     this.applied = streams.applied.asObservable();
-    this.#health = new HealthMonitor({
-      id,
-      replica: this.replica,
-      transport,
-      measureDisk: () => options.space?.measure() ?? null,
-      notify: (notice) => emit(streams.notices, notice),
-    });
+    const { space = null, isManualInit = false } = options;
+    const notify = (notice: Notice) => emit(streams.notices, notice);
+    const disk = space && new DiskWatch(id, space, notify);
+    this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, notify });
+    this.#gate = new GrowthGate(() => (this.failure === null ? this.#health.fullestDisk() : null));
+    this.#founding = new Founding(this.replica, this.#health, isManualInit);
+    this.#compactor = space && disk && new Compactor(this.replica, space, disk);
     listen(streams.applied, ({ entries }) => {
       this.#health.countApplied(entries.reduce((sum, { bytes }) => sum + bytes, 0));
       const index = this.replica.state.revision;
@@ -131,6 +142,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       if (this.failure !== null) return;
       this.#watchHealth();
       this.#health.tick();
+      this.#compactor?.tick();
     });
   }
 
@@ -138,19 +150,39 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#health.describe();
   }
 
+  protected override isDiskFull(): boolean {
+    return this.#health.fullestDisk()?.disk.isFull === true;
+  }
+
+  init(): Promise<boolean> {
+    return this.#founding.init();
+  }
+
+  async compact(): Promise<Compaction> {
+    if (this.#compactor === null) throw notSupported('this node has no data directory');
+    // Only a new checkpoint truncates the log that was kept for a follower, and it needs a new entry.
+    const { minute } = this.replica.state.idempotency.clock;
+    const { index } = await this.request({ type: 'forget', minute }, 0);
+    if (index !== null) await this.reaches(index, REQUEST_MS);
+    return this.#compactor.compact();
+  }
+
   request(op: ClientOperation, bytes: number): Promise<Answer> {
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
-    return new Promise((resolve) =>
-      this.ask(op, bytes, (answer) => {
+    return new Promise((resolve) => {
+      const done = (answer: Answer) => {
         for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, answer.outcome);
         resolve(answer);
-      }),
-    );
+      };
+      if (canGrow(op)) this.#gate.admit(op, bytes, (answered) => this.ask(op, bytes, answered), done);
+      else this.ask(op, bytes, done);
+    });
   }
 
   /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
-    this.deliver(this.#wire.decode(this.#health.takeReports(lines, from), from));
+    const messages = this.#wire.decode(this.#health.takeReports(lines, from), from);
+    if (messages.length > 0 && this.failure === null) this.deliver(this.#founding.admit(messages));
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
@@ -182,11 +214,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   invitation(): Invitation {
-    const { transport, clusterName } = this.#options;
+    const { transport, clusterName, voters: founders } = this.#options;
+    const { voters } = this.status().membership;
     const others = this.peers().flatMap(({ id, address }) => (address === null ? [] : [[id, address]]));
     return {
       cluster: clusterName,
       addresses: { ...Object.fromEntries(others), [this.id]: transport.address },
+      founders: founders.every((node) => voters.includes(node)) ? founders : [],
     };
   }
 
@@ -204,6 +238,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         this.replica.drain(resolve);
       });
     }
+    this.#compactor?.stop();
     this.stop();
     this.#timers.clearAll();
     this.#streams.complete();

@@ -135,6 +135,7 @@ export class ClusterNode implements NodeCore {
     const host = { ...ports, types, notify, observer, wake: () => this.#endTurnSoon() };
     const nonce = (options.nonce ?? options.seed).toString(36).padStart(7, '0');
     this.#durable = new RaftActors(id, replica, streams, host, nonce);
+    this.#durable.delaysTimers = () => this.isDiskFull();
     this.leaderChanges = streams.leaderChanges.asObservable();
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -173,6 +174,11 @@ export class ClusterNode implements NodeCore {
     this.#member.start();
     this.#expireRecords();
     this.#watchRestore();
+  }
+
+  /** Whether the data must not grow. Only a node with a data directory measures that. */
+  protected isDiskFull(): boolean {
+    return false;
   }
 
   get openRequests(): number {

@@ -36,6 +36,7 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
  * requests are dropped, and the nodes that sent them retry.
  */
 const MAX_EARLY = 20_000;
+const TIMER_DELAY_MS = 500;
 
 /** The state that this node keeps while it runs the actors as the leader of one term. */
 type Ownership = {
@@ -63,6 +64,8 @@ type Ownership = {
 export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: ActorChange; readonly index: number }>();
+  /** While this returns true, due timers wait. Their steps would make the data larger. */
+  delaysTimers: () => boolean = () => false;
   readonly #replica: RaftReplica;
   readonly #host: OwnerHost;
   readonly #nonce: string;
@@ -290,8 +293,10 @@ export class RaftActors implements ActorHooks {
         unlessDamaged(() => done(tables.toRecover(), tables.outbox.mailboxes()));
       },
       readMessages: (query, done) => unlessDamaged(() => done(tables.outbox.read(query))),
-      dueTimers: (nowMs, limit, done) =>
-        unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
+      dueTimers: (nowMs, limit, done) => {
+        if (this.delaysTimers()) return done([], nowMs + TIMER_DELAY_MS);
+        unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position))));
+      },
       active: (type, select, after, limit, done) =>
         unlessDamaged(() => {
           const prefix = nameOf(type, '');

@@ -9,6 +9,7 @@ import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
 import type { Change } from './change-history.ts';
+import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';
 import type { NodeActors } from './node-actors.ts';
 
@@ -54,7 +55,12 @@ export type NodeStatus = {
   readonly failure: string | null;
 };
 
-export type Invitation = { readonly cluster: string; readonly addresses: Addresses };
+export type Invitation = {
+  readonly cluster: string;
+  readonly addresses: Addresses;
+  /** The first members, while all of them still vote. No log entry may name them, so a joining one must be told. */
+  readonly founders?: readonly string[];
+};
 
 /** The interface of a running Raft node that the HTTP routes use. */
 export type ServedNode = {
@@ -87,6 +93,10 @@ export type ServedNode = {
   readonly notices: Observable<Notice>;
   status(): NodeStatus;
   health(): ClusterHealth;
+  /** @see Founding.init */
+  init(): Promise<boolean>;
+  /** @see Compactor.compact */
+  compact(): Promise<Compaction>;
   /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;

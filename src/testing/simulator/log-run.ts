@@ -211,7 +211,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const { context } = snapshot;
     this.#invariants.check(host.name, viewOf(host, snapshot));
     const before = step.before as RaftSnapshot | null;
-    if (before !== null) this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
+    if (before !== null)
+      this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
     if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }
 }

@@ -75,7 +75,8 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'term.seen isDisruptive': 'ignores a candidate, because it still leads.',
     'prevote.request': 'would not vote for {from}, because it still leads.',
     'change.requested isNewRequest': 'refuses a change of members that is not safe now.',
-    'transfer.requested isTransferToSelf': 'confirms that it still leads, because a request names it as the leader.',
+    'transfer.requested isTransferToSelf':
+      'confirms that it still leads, because a request names it as the leader.',
     'transfer.requested isNewRequest': 'answers a request to hand over, without starting a transfer.',
   },
   'raft.leader.establishing': {

@@ -30,7 +30,13 @@ function compacted(voters: readonly string[]): RaftInput {
     id: 'n1',
     voters,
     seed: 7,
-    settings: { checkpointEntries: 3, checkpointBytes: 500, trailingEntries: 2, retainedBytes: 1000, graceChecks: 2 },
+    settings: {
+      checkpointEntries: 3,
+      checkpointBytes: 500,
+      trailingEntries: 2,
+      retainedBytes: 1000,
+      graceChecks: 2,
+    },
     restored: {
       ...restored(1, [old(4), old(5), old(6)]),
       base: { index: 3, term: 1 },

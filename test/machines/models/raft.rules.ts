@@ -329,7 +329,11 @@ function acceptsRequests(seen: Seen): void {
   const writes = taken.entries.filter((entry) => !isHeld(entry)).map(({ op }) => [term, op]);
   const changes = membershipsAppended(seen).map((membership) => [term, { type: 'members', membership }]);
   assert.deepEqual(grown, leads(to) && !leads(from) ? [[term, null]] : [...writes, ...changes]);
-  if (leads(from) && leads(to) && ['requests.proposed', 'change.requested', 'transfer.requested'].includes(event.type)) {
+  if (
+    leads(from) &&
+    leads(to) &&
+    ['requests.proposed', 'change.requested', 'transfer.requested'].includes(event.type)
+  ) {
     const isConfirmed =
       event.type === 'transfer.requested'
         ? event.to === before.context.settings.id && !isCopy(before.context, event)

@@ -45,7 +45,7 @@ class Walk {
   #number = 0;
 
   constructor(voters: number, prng: Prng) {
-    const settings = { checkpointEntries: 6, trailingEntries: 1 };
+    const settings = { checkpointEntries: 6, trailingEntries: 1, retainedBytes: 24 * 64 };
     const inputs = Object.fromEntries(
       NAMES.map((id, i) => [id, { settings, voters: i < voters ? NAMES.slice(0, voters) : [] }]),
     );

@@ -41,7 +41,9 @@ class World {
   #written = 0;
 
   constructor(chunkItems: number) {
-    const input: Partial<RaftInput> = { settings: { checkpointEntries: 3, trailingEntries: 1 } };
+    const input: Partial<RaftInput> = {
+      settings: { checkpointEntries: 3, trailingEntries: 1, retainedBytes: 12 * 64 },
+    };
     this.network = new RaftNetwork(NODES, { a: input, b: input, c: input });
     this.network.chunkItems = chunkItems;
     this.network.elect('a');

@@ -30,8 +30,8 @@ import {
 } from '../../../support/raft-chart.ts';
 import { partition, RaftNetwork } from '../../../support/raft-network.ts';
 
-/** Takes a checkpoint after every three entries, and keeps one entry before it. */
-const OFTEN = { settings: { checkpointEntries: 3, trailingEntries: 1 } } as const;
+/** Takes a checkpoint after every three entries, and keeps one entry before it, or 12 for a follower. */
+const OFTEN = { settings: { checkpointEntries: 3, trailingEntries: 1, retainedBytes: 12 * 64 } } as const;
 
 /**
  * The restored state of a node whose log begins after `base`. The checkpoint is at `base` unless another is
@@ -172,7 +172,7 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     near.completeCheckpoint();
     expect(near.context.log.base.index).toBe(1);
 
-    const far = servingLeader({ settings: { ...OFTEN.settings, retainedBytes: 500 } });
+    const far = servingLeader(OFTEN);
     commit(far, 4);
     for (let i = 0; i < 4; i += 1) {
       far.completeCheckpoint();

@@ -1,0 +1,75 @@
+import type { DirectorySpace } from '../maelstrom/open-disk.ts';
+import type { Notice } from '../protocol/notice.ts';
+import type { DiskUse } from '../storage/files/disk-space.ts';
+import { formatBytes } from '../util/format.ts';
+
+/** Between two ticks, the disk is also measured after each so many written bytes. */
+const MEASURED_BYTES = 256 * 1024;
+/** With this much free space, the ballast waits for so many ticks. A node that runs briefly then writes none. */
+const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
+
+/** Keeps the disk use of a node up to date, and logs when the disk becomes full or has room again. */
+export class DiskWatch {
+  #use: DiskUse;
+  readonly #id: string;
+  readonly #space: DirectorySpace;
+  readonly #notify: (notice: Notice) => void;
+  #unmeasuredBytes = 0;
+  #ticks = 0;
+  #isLoggedAsFull = false;
+
+  constructor(id: string, space: DirectorySpace, notify: (notice: Notice) => void) {
+    this.#id = id;
+    this.#space = space;
+    this.#notify = notify;
+    this.#use = space.measure();
+    this.#keepBallast();
+  }
+
+  get use(): DiskUse {
+    return this.#use;
+  }
+
+  /** Call it about once a second. Other programs use the file system, too. */
+  tick(): void {
+    this.#ticks += 1;
+    this.measure();
+    this.#keepBallast();
+  }
+
+  /** Fast writes can fill a disk between two ticks. */
+  countWritten(bytes: number): void {
+    this.#unmeasuredBytes += bytes;
+    if (this.#unmeasuredBytes >= MEASURED_BYTES) this.measure();
+  }
+
+  measure(): void {
+    this.#unmeasuredBytes = 0;
+    try {
+      this.#use = this.#space.measure();
+    } catch {
+      // The directory is gone, or its device has failed. The next write reports that.
+      return;
+    }
+    const { isFull, roomBytes } = this.#use;
+    if (isFull === this.#isLoggedAsFull) return;
+    this.#isLoggedAsFull = isFull;
+    if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#use) });
+    else
+      this.#notify({
+        kind: 'disk free',
+        text: `the disk of ${this.#id} has room for ${formatBytes(roomBytes)} again`,
+      });
+  }
+
+  #keepBallast(): void {
+    if (this.#use.freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks) this.#space.fillBallast();
+  }
+}
+
+export function describeFullDisk(node: string, { freeBytes, totalBytes }: DiskUse): string {
+  return (
+    `the disk of ${node} is almost full (${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free), so writes ` +
+    'are refused. Reads and deletions still work: delete data, or free other space on that disk'
+  );
+}

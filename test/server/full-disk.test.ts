@@ -1,0 +1,107 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { adminCommand } from '../../src/cli/admin.ts';
+import { runCommand } from '../support/command.ts';
+import { EmbeddedCluster } from './embedded-cluster.ts';
+
+/** Nodes on a small real file system. These tests are skipped for a user who may not mount one. */
+
+const MIB = 1024 * 1024;
+const PATIENCE = { timeout: 60_000, interval: 100 };
+const VALUE = JSON.stringify('x'.repeat(200_000));
+
+/** Gives a node a file system of 28 MiB. @returns its root; null if it cannot be mounted */
+function mountSmallDisk(cluster: EmbeddedCluster, id: string): string | null {
+  const root = join(cluster.directory, 'small');
+  mkdirSync(root);
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=28m', 'tmpfs', root]).status !== 0) return null;
+  onTestFinished(() => void spawnSync('umount', ['--lazy', root]));
+  cluster.dataDirs.set(id, join(root, id));
+  return root;
+}
+
+function availableBytes(root: string): number {
+  const { bavail, bsize } = statfsSync(root);
+  return bavail * bsize;
+}
+
+async function ask(url: string, method: string, path: string, body?: string) {
+  const response = await fetch(url + path, { method, body: body ?? null, headers: { connection: 'close' } });
+  return { status: response.status, text: await response.text() };
+}
+
+/** Writes with 16 clients until each is refused. @returns the paths of the written keys, and one refusal */
+async function fill(url: string) {
+  const written: string[] = [];
+  const write = async (client: number) => {
+    for (let count = 0; ; count += 1) {
+      const path = `/kv/${client}-${count}`;
+      const answer = await ask(url, 'PUT', path, VALUE);
+      if (answer.status !== 200) return answer;
+      written.push(path);
+    }
+  };
+  const [refusal] = await Promise.all(Array.from({ length: 16 }, (_, client) => write(client)));
+  return { written, refusal };
+}
+
+it('a cluster refuses growth before a disk is full, serves all else, and gets the space back', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  const root = mountSmallDisk(cluster, 'n2') ?? skip('this user may not mount a file system');
+  const patient = ['--election-timeout-ms', '1500'];
+  await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, ...patient)));
+  await Promise.all(['n1', 'n2'].map((id) => cluster.ready(id)));
+  const [large, small] = [cluster.url('n1'), cluster.url('n2')];
+  const { written, refusal } = await fill(large);
+  expect(refusal?.status).toBe(503);
+  expect(refusal?.text).toMatch(/the disk of n2 is almost full.*"applied":false/);
+  expect(written.length).toBeGreaterThan(25);
+  expect(cluster.log('n2')).toContain('the disk of n2 is almost full');
+  expect((await ask(small, 'GET', '/metrics')).text).toContain('actorum_disk_full 1\n');
+  expect((await ask(large, 'GET', '/status')).text).toMatch(/"warnings":.*the disk of n2/);
+
+  // Another program takes the rest while the node is down.
+  await cluster.stop('n2');
+  const other = join(root, 'other');
+  expect(() => writeFileSync(other, Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
+  await cluster.run('n2', ...patient);
+  await cluster.ready('n2');
+  expect((await ask(small, 'PUT', '/kv/more', '1')).status).toBe(503);
+  expect((await ask(small, 'GET', '/backup')).text.length).toBeGreaterThan(written.length * VALUE.length);
+  const compact = () => runCommand(adminCommand, ['compact', '--via', small]);
+  expect(await compact()).toMatchObject({ status: 1, stderr: expect.stringContaining('delete more data') });
+  const [kept, ...deleted] = written as [string, ...string[]];
+  const answers = await Promise.all(deleted.map((path) => ask(small, 'DELETE', path)));
+  expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
+
+  // The deleted data makes room without a compaction, as soon as some real space is left.
+  rmSync(other);
+  await expect.poll(async () => (await ask(large, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
+  const before = availableBytes(root);
+  expect(await compact()).toMatchObject({ status: 0 });
+  expect(availableBytes(root) - before).toBeGreaterThan(4 * MIB);
+  expect(readdirSync(join(root, 'n2'))).not.toContain('compacting');
+  expect((await ask(small, 'PUT', '/kv/after', VALUE)).status).toBe(200);
+  await cluster.stop('n2');
+  await cluster.run('n2', ...patient);
+  await cluster.ready('n2');
+  for (const path of [kept, '/kv/after']) {
+    const local = await fetch(small + path, { headers: { 'actorum-index': '1' } });
+    expect(await local.text()).toBe(VALUE);
+  }
+});
+
+it('a node of the conflict store refuses writes before its disk is full', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  if (mountSmallDisk(cluster, 'n1') === null) skip('this user may not mount a file system');
+  await cluster.run('n1', '--workload', 'lww-kv');
+  const url = cluster.url('n1');
+  const { written, refusal } = await fill(url);
+  expect(refusal?.text).toContain('the disk of n1 is almost full');
+  await Promise.all(written.map((path) => ask(url, 'DELETE', path)));
+  await expect.poll(async () => (await ask(url, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
+});
