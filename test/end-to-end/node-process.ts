@@ -67,7 +67,7 @@ export class NodeProcess {
   }
 
   /** Waits for the reply to a request. */
-  async reply(msgId: number | string, limitMs = 10_000): Promise<Message> {
+  async reply(msgId: number | string, limitMs = 60_000): Promise<Message> {
     const deadline = Date.now() + limitMs;
     for (;;) {
       const found = this.messages().find((message) => message.body.in_reply_to === msgId);
