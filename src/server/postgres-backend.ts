@@ -13,6 +13,7 @@ import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
 import { backupStore } from '../stores/postgres/backup.ts';
 import { Database, DatabaseAway } from '../stores/postgres/database.ts';
+import { describeHealth } from '../stores/postgres/health.ts';
 import { OldTransactions } from '../stores/postgres/old-transactions.ts';
 import { asUnavailable, openReads } from '../stores/postgres/reads.ts';
 import { Router } from '../stores/postgres/router.ts';
@@ -113,6 +114,7 @@ export async function serveOnPostgres(
     );
     const parts = {
       id,
+      process,
       database,
       worker,
       router,
@@ -243,6 +245,7 @@ function resolveWildcardHost(address: string): string {
 type Parts = Parameters<typeof openReads>[2] &
   Pick<Parameters<typeof addActorMetrics>[1], 'notices' | 'measurements'> & {
     readonly id: string;
+    readonly process: string;
     readonly database: Database;
     readonly worker: Worker;
     readonly router: Router;
@@ -318,7 +321,8 @@ function createBackend(parts: Parts): OpenBackend {
   };
 }
 
-function addWorkerRoutes(routes: RouteContext, { id, database, worker }: Parts): void {
+function addWorkerRoutes(routes: RouteContext, parts: Parts): void {
+  const { id, database, worker } = parts;
   const everybody = { GET: null } as const;
   const health = () => {
     if (worker.failure !== null) throw unavailable(worker.failure);
@@ -344,6 +348,7 @@ function addWorkerRoutes(routes: RouteContext, { id, database, worker }: Parts):
   };
   addResource(routes, '/health', { GET: health }, everybody);
   addResource(routes, '/ready', { GET: ready }, everybody);
+  addResource(routes, '/status', { GET: () => describeHealth(parts) });
   addResource(routes, '/members', { GET: members });
   const lacking = (what: string) => () => {
     throw new HttpError(

@@ -55,20 +55,13 @@ export type Actor = Summary &
   };
 
 export type RaftMembers = {
-  readonly store?: undefined;
   readonly leader: string | null;
   readonly voters: readonly string[];
   readonly learners: readonly string[];
   readonly match?: { readonly [node: string]: number };
   readonly unreachable?: readonly string[];
 };
-export type Workers = {
-  readonly store: 'postgres';
-  readonly workers: readonly { id: string; address: string; partitions: number }[];
-  readonly partitions: number;
-};
 export type ConflictNodes = {
-  readonly store: 'conflict';
   readonly mode: string;
   readonly nodes: readonly string[];
   readonly unreachable: readonly string[];

@@ -102,7 +102,7 @@ const TABS = [
 type ScreenProps = { readonly place: Place; readonly charts: Charts; readonly health: Health | undefined };
 
 function Screen({ place, charts, health }: ScreenProps) {
-  if (place.screen === 'cluster') return health ? <ClusterScreen self={health.node} /> : null;
+  if (place.screen === 'cluster') return health ? <ClusterScreen health={health} /> : null;
   if (place.screen === 'keys') return health ? <KeysScreen health={health} /> : null;
   if (place.screen === 'key') return <KeyScreen key={place.key} name={place.key} />;
   return <Actors place={place} charts={charts} />;

@@ -43,6 +43,10 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
     );
   await old.send('register', 'a', write('old'));
   expect(await askAll()).toEqual(READS.map(([path]) => (path.endsWith('missing') ? 404 : 200)));
+  await primary.sql('grant pg_read_all_stats to app');
+  expect(await (await fetch(`${old.url}/status`)).json()).toMatchObject({
+    database: { standbys: [{ mode: 'sync', lagBytes: expect.any(Number) }] },
+  });
   const stream = await fetch(`${old.url}/actors/register/a`, STREAM);
   const wait = fetch(`${old.url}/actors/register/a?wait=1m`);
 
@@ -56,6 +60,10 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
 
   expect(await askAll()).toEqual(READS.map(() => 503));
   expect((await wait).status).toBe(503);
+  expect(await (await fetch(`${old.url}/status`)).json()).toMatchObject({
+    workers: [],
+    warnings: [expect.stringContaining('cannot serve')],
+  });
   expect(await stream.text()).not.toContain('data:');
 
   // A pool may still have connections to the old primary when its worker has joined on the new one.

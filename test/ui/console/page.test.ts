@@ -174,8 +174,10 @@ describe.skipIf(executable === null)('the console', () => {
     expect((await node.pause('parcel', 'p-12')).context.notes).toEqual([new Set([1]), ...context.notes]);
   });
 
-  it('has the live view of the cluster', async () => {
+  it('has the health of the cluster, and the live view below it', async () => {
     await page.getByRole('link', { name: 'Cluster' }).click();
+    await shows('h1', '1 member, led by n1. Nothing needs attention.');
+    await shows('[data-member="n1"]', ' free');
     await shows('.headline', 'n1 leads term 1.');
     await node.send('parcel', 'p-11', { type: 'NOTE', text: '' });
     await page.waitForSelector('.picture .active[data-state="parcel actor.new"]');
