@@ -19,6 +19,8 @@ const DEPLOYS = {
   title: 'survives deploys, rollbacks and changes of leader',
 };
 
+const EDITS = { test: 'test/actors/deploy.property.test.ts', title: '' };
+
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'vote not persisted',
@@ -1256,6 +1258,36 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'if (actor.row === undefined) {',
     replace: '{',
     ...DEPLOYS,
+  },
+  {
+    name: 'deploy: a timer goes to an after with another target',
+    file: 'src/actors/matching.ts',
+    search: '({ name, targets }) => [name, targets],',
+    replace: '() => [],',
+    ...EDITS,
+  },
+  {
+    name: 'deploy: running work is matched by its id',
+    file: 'src/actors/persistence.ts',
+    search: 'if (this.#isSameCode && !isMoved) return',
+    replace: 'if (!isMoved) return',
+    ...DEPLOYS,
+  },
+  {
+    name: 'deploy: a read shows the work that a migration would start',
+    file: 'src/actors/step.ts',
+    search: 'const migrated = hasChanged ? save(live) : row;',
+    replace: 'const migrated = start() || hasChanged ? save(live) : row;',
+    test: 'test/actors/migration.test.ts',
+    title: 'appears in a read only once it exists',
+  },
+  {
+    name: 'deploy: the pass stores actors whose migration starts nothing',
+    file: 'src/actors/step.ts',
+    search: 'cause.onlyToStart === undefined || hasStarted',
+    replace: 'true',
+    test: 'test/server/deploys.test.ts',
+    title: 'idle actors start the work',
   },
   {
     name: 'the result of a promise is applied after its state was left',

@@ -1,4 +1,4 @@
-import type { ActorRow, ActorSummary } from '../../machines/durable/changes.ts';
+import type { ActorRow, ActorSummary, OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
@@ -44,6 +44,11 @@ export type ActorService = {
     filter: ActorFilter,
     seen: number | null,
   ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }>;
+  /**
+   * Lists the events between actors that have not been delivered, sorted by id. The read is linearizable.
+   * @param after the id of the last message on the previous page
+   */
+  messages(after: string | null, limit: number): Promise<Page<OutboxMessage>>;
   /**
    * Prepares a stream of one actor's steps. Each step has the same JSON format as the response to sending an event.
    * @param after the commit index after which the stream starts, or null to stream only future steps

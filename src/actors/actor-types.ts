@@ -67,6 +67,8 @@ export type ActorType = {
   readonly name: string;
   /** The latest version of the machine. Earlier versions are used only for their migrations. */
   readonly machine: AnyStateMachine;
+  /** The machine as the user's code refers to it. It differs from `machine` only after a simulated deploy. */
+  readonly exported: AnyStateMachine;
   /** The machine's version, or the empty string if it has none. */
   readonly version: string;
   readonly chain: Chain;
@@ -158,7 +160,7 @@ export class ActorTypes {
    * taken from that actor type.
    */
   findVersions(machine: AnyStateMachine): Pick<ActorType, 'version' | 'chain'> {
-    for (const type of this.#types.values()) if (type.machine === machine) return type;
+    for (const type of this.#types.values()) if (type.exported === machine) return type;
     return { version: machine.version ?? '', chain: buildChain([machine]) };
   }
 
@@ -227,25 +229,27 @@ export class ActorTypes {
     const known = this.#listKnownMachines();
     const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
     return new Map([
-      ...this.all.map(({ name, machine }) => [`${INLINE}type ${name}`, machine] as const),
+      ...this.all.map(({ name, exported }) => [`${INLINE}type ${name}`, exported] as const),
       ...unique.map((machine) => [`${INLINE}machine ${machine.id}`, machine] as const),
       ...listSpawnedLogics(parent).map(([location, logic]) => [INLINE_SPAWN + location, logic] as const),
     ]);
   }
 
   #listKnownMachines(): readonly AnyStateMachine[] {
-    const roots = this.all.map(({ machine }) => machine);
+    const roots = this.all.map(({ exported }) => exported);
     const loaded = roots.flatMap(
       (root) => (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [],
     );
     return [...new Set([...roots.flatMap((root) => listMachines(root)), ...loaded])];
   }
 
-  #describe(machine: AnyStateMachine): unknown {
+  #describe(exported: AnyStateMachine): unknown {
+    const { machine = exported, version = exported.version } =
+      this.all.find((type) => type.exported === exported) ?? {};
     const { id, root, implementations, config } = machine;
     return {
       id,
-      version: this.all.find((type) => type.machine === machine)?.version ?? machine.version,
+      version,
       states: listStates(root).map((node) => [node.id, node.path, node.type, describeState(node)]),
       spawns: describeSpawns(machine),
       actors: Object.entries(implementations.actors).map(([name, logic]) => [name, machineOf(logic)?.id]),
@@ -280,6 +284,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
   return {
     name,
     machine,
+    exported: machine,
     historySteps: history ?? null,
     retentionMs,
     schemas: readSchemas(name, machine),

@@ -23,8 +23,10 @@ export type Environment = {
   readonly recordsCauses: boolean;
   /** A global cap on the `retries` option in `meta.sources`. */
   readonly maxRetries: number;
-  /** Returns the version and migrations to use for an actor type. Simulations override them to imitate a deploy. */
-  deploy(given: Versions): Versions;
+  /** Returns the machine, version and migrations to use for an actor type. Simulations edit them to imitate a deploy. */
+  deploy(given: Code): Code;
+  /** Whether to treat every event between actors as unknown, as code does that lacks the sender's events. */
+  readonly lacksMessages: boolean;
   /** Converts a configured delay, timeout or back-off into the actual time to wait, in milliseconds. */
   scaleDelay(ms: number): number;
   /**
@@ -46,7 +48,7 @@ export type Environment = {
   startWork(attempt: AttemptStart): Work;
 };
 
-export type Versions = { readonly version: string; readonly chain: Chain };
+export type Code = { readonly machine: AnyStateMachine; readonly version: string; readonly chain: Chain };
 
 /** The result of an invocation: its output or its error. */
 export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
@@ -54,8 +56,8 @@ export type InvocationResult = { readonly output: unknown } | { readonly error: 
 /** The arguments that `Environment.startWork` needs to start an invocation. */
 export type AttemptStart = {
   readonly child: ChildRecord;
-  /** The machine of the top-level actor. */
-  readonly machine: AnyStateMachine;
+  /** The machines of the top-level actor; see `ActorType`. */
+  readonly type: { readonly machine: AnyStateMachine; readonly exported: AnyStateMachine };
   readonly nowMs: number;
   readonly timers: Timers;
   /** Starts the user's real actor logic, which reports its own result. */
@@ -71,6 +73,7 @@ export const REAL_ENVIRONMENT: Environment = {
   recordsCauses: false,
   maxRetries: Number.POSITIVE_INFINITY,
   deploy: (given) => given,
+  lacksMessages: false,
   scaleDelay: (ms) => ms,
   defaultInput: (name, schemas) => implicitInput(schemas, splitName(name)[1]),
   refusesEvent: () => false,

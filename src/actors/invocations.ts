@@ -480,7 +480,7 @@ export class Invocations {
     if (self === undefined || logic === undefined) return this.#defer(open, attempt, () => this.#end(open));
     attempt.work = types.environment.startWork({
       child,
-      machine: type.machine,
+      type,
       nowMs,
       timers,
       settle: (result) => this.#settle(open, attempt, result),

@@ -358,6 +358,7 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
 }
 
 function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage): Delivery | Unknown {
+  if (live.types.environment.lacksMessages) return { unknown: 'this build knows no events of other actors' };
   let event: AnyEventObject;
   try {
     event = live.types.codec.decode(text, live) as AnyEventObject;
@@ -534,6 +535,32 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     return { row: shown, takes: status === 'active' ? listEventTypes(type.machine, value) : [], dropped };
   } catch (error) {
     return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/**
+ * Returns why this code would keep a message as undelivered, or undefined if it knows the event. It delivers nothing.
+ * @param row the receiver's row. It is needed only for a message to a child
+ */
+export function explainUnknown(
+  types: ActorTypes,
+  message: OutboxMessage,
+  row: ActorRow | null,
+  context: StepContext,
+): string | undefined {
+  const type = types.get(splitName(message.to)[0]);
+  if (type === undefined) return refuseUnknownType(message.to, { type: 'message', message }).unknown;
+  const live = new LiveActor(types, type, message.to, context);
+  try {
+    if (row === null) live.root.logic = type.machine;
+    else restore(live, row);
+    const delivery = prepareMessage(live, message);
+    return 'unknown' in delivery ? delivery.unknown : undefined;
+  } catch {
+    // The receiver cannot be read, so the message waits with it.
+    return undefined;
   } finally {
     live.phase = 'discarded';
   }

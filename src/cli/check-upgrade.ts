@@ -1,8 +1,9 @@
+import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow } from '../../machines/durable/encoding.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/ports.ts';
-import { nameOf } from '../actors/record.ts';
-import { type Shown, show } from '../actors/step.ts';
+import { nameOf, splitName } from '../actors/record.ts';
+import { explainUnknown, type Shown, show } from '../actors/step.ts';
 import { openSandbox } from '../actors/user-code.ts';
 import { ActorList, type ListedActor } from '../client/actor-list.ts';
 import type { Connection } from '../client/connection.ts';
@@ -36,6 +37,8 @@ export type UpgradeReport = {
   readonly groups: readonly Group[];
   /** The timers and invocations that the code would stop. Their actors go on, so they do not affect `fits`. */
   readonly dropped: readonly Group[];
+  /** The waiting events between actors that the code does not know. `count` counts events, and `ids` are receivers. */
+  readonly unknownEvents: readonly Group[];
   /** The types that the cluster runs and the code lacks, with the number of their actors. */
   readonly missingTypes: readonly { readonly type: string; readonly count: number }[];
   /** The check has ended early, because too many actors have passed the deadline. */
@@ -73,16 +76,15 @@ export async function checkActors(
     void process.stderr.write(`${actor ?? 'the code'}: ${text}\n`);
   const sandbox = openSandbox({ deadlineMs: options.stepTimeoutMs, warn, ownsProcess: false });
   const check = new Check(types, sandbox, options.ids);
+  // With a limit, the client asks for the longest pages.
+  const all = { limit: Number.MAX_SAFE_INTEGER };
   try {
+    const outbox = { type: 'outbox', key: '', path: '/outbox' };
+    for await (const { items } of pagesOf<OutboxMessage>(connection, outbox, {}, all))
+      check.takeMessages(items);
     for (const { type } of kept) {
       const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
-      // With a limit, the client asks for the longest pages.
-      for await (const { items } of pagesOf<ListedRow>(
-        connection,
-        request,
-        { stored: 'true' },
-        { limit: Number.MAX_SAFE_INTEGER },
-      )) {
+      for await (const { items } of pagesOf<ListedRow>(connection, request, { stored: 'true' }, all)) {
         check.take(type, items);
         progress.show(() => `checked ${formatNumber(check.checked)} of ${actors(sumOf(kept))}`);
         if (check.isCutOff) break;
@@ -92,10 +94,11 @@ export async function checkActors(
     sandbox.close();
     progress.end();
   }
-  const [groups, dropped] = [check.unfit.all, check.dropped.all];
+  const [groups, dropped, unknownEvents] = [check.unfit.all, check.dropped.all, check.unknown.all];
   const unfit = sumOf(groups) + sumOf(missingTypes);
   const checked = check.checked + sumOf(missingTypes);
-  return { fits: unfit === 0, checked, unfit, groups, dropped, missingTypes, isCutOff: check.isCutOff };
+  const fits = unfit === 0 && !check.wouldKeepEvents;
+  return { fits, checked, unfit, groups, dropped, unknownEvents, missingTypes, isCutOff: check.isCutOff };
 }
 
 const sumOf = (all: readonly { readonly count: number }[]) => all.reduce((sum, { count }) => sum + count, 0);
@@ -103,9 +106,14 @@ const sumOf = (all: readonly { readonly count: number }[]) => all.reduce((sum, {
 class Check {
   readonly unfit: Groups;
   readonly dropped: Groups;
+  readonly unknown: Groups;
   checked = 0;
+  wouldKeepEvents = false;
   readonly #types: ActorTypes;
   readonly #sandbox: Sandbox;
+  readonly #context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
+  /** The messages for children, by their receivers. Only the stored receiver tells which machine a child has. */
+  readonly #forChildren = new Map<string, OutboxMessage[]>();
   #overdue = 0;
 
   constructor(types: ActorTypes, sandbox: Sandbox, ids: number) {
@@ -113,15 +121,26 @@ class Check {
     this.#sandbox = sandbox;
     this.unfit = new Groups(ids);
     this.dropped = new Groups(ids);
+    this.unknown = new Groups(ids);
   }
 
   get isCutOff(): boolean {
     return this.#overdue >= MAX_OVERDUE;
   }
 
+  /** Call this before `take`. */
+  takeMessages(page: readonly OutboxMessage[]): void {
+    for (const message of page) {
+      const known = this.#forChildren.get(message.to);
+      if (message.child === undefined) this.#checkMessage(message, null);
+      else if (known === undefined) this.#forChildren.set(message.to, [message]);
+      else known.push(message);
+    }
+  }
+
   take(type: string, page: readonly ListedRow[]): void {
     const sandbox = this.#sandbox;
-    const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
+    const context = this.#context;
     const problems: Pick<Shown, 'fault' | 'dropped'>[] = [];
     let stalledAt = -1;
     while (problems.length < page.length && !this.isCutOff) {
@@ -145,7 +164,24 @@ class Check {
       const actor = page[index] as ListedRow;
       if (fault !== undefined) this.unfit.add(type, actor, fault);
       for (const one of dropped) this.dropped.add(type, actor, `its ${one} would be dropped`);
+      const messages = fault === undefined ? this.#forChildren.get(nameOf(type, actor.id)) : [];
+      for (const message of messages ?? []) this.#checkMessage(message, actor.stored);
     }
+  }
+
+  #checkMessage(message: OutboxMessage, receiver: EncodedRow | null): void {
+    const explain = () =>
+      explainUnknown(this.#types, message, receiver && decodeRow(receiver), this.#context);
+    const reason = this.#sandbox.as(message.to, explain);
+    if (reason === undefined) return;
+    // An event that is undelivered already is no effect of this deploy, so it must not hold the deploy up.
+    this.wouldKeepEvents ||= !message.isUndelivered;
+    const [type, id] = splitName(message.to);
+    this.unknown.add(
+      type,
+      { id, version: null },
+      message.isUndelivered ? `${reason} (undelivered already)` : reason,
+    );
   }
 }
 
@@ -164,7 +200,7 @@ class Groups {
     return [...this.#groups.values()].sort((a, b) => b.count - a.count);
   }
 
-  add(type: string, { id, version }: ListedRow, problem: string): void {
+  add(type: string, { id, version }: Pick<ListedRow, 'id' | 'version'>, problem: string): void {
     let reason = problem.replace(`${type} ${id} cannot be read by this code: `, '').slice(0, 1000);
     const keyOf = (text: string) => JSON.stringify([type, version, text]);
     // A number within a word belongs to a name, such as that of the state `step2` or the invocation `0.order.paying`.
@@ -177,29 +213,36 @@ class Groups {
     const group = this.#groups.get(key) ?? { type, version, reason, count: 0, ids: [] };
     this.#groups.set(key, group);
     group.count += 1;
-    if (group.ids.length < this.#ids) group.ids.push(id);
+    if (group.ids.length < this.#ids && !group.ids.includes(id)) group.ids.push(id);
   }
 }
 
 /** @param code what the text calls the modules */
 export function upgradeText(
   code: string,
-  { fits, checked, unfit, groups, dropped, missingTypes, isCutOff }: UpgradeReport,
+  { checked, unfit, groups, dropped, unknownEvents, missingTypes, isCutOff }: UpgradeReport,
 ): string {
   const lines = [...groups, ...dropped].flatMap(({ type, version, reason, count, ids }) => [
     `${type}${version === null ? '' : `, version ${version}`}, ${actors(count)}: ${reason}`,
     `  ${ids.join(', ')}${count > ids.length ? ` and ${formatNumber(count - ids.length)} more` : ''}`,
   ]);
+  for (const { type, reason, count, ids } of unknownEvents)
+    lines.push(`${type}, ${counted(count, 'waiting event')}: ${reason}`, `  ${ids.join(', ')}`);
   for (const { type, count } of missingTypes)
     lines.push(`${type}, ${actors(count)}: the cluster runs this type, and ${code} lacks it`);
   if (isCutOff)
     lines.push(`The check has ended early, because ${MAX_OVERDUE} actors have passed the deadline.`);
-  const verdict = fits
-    ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`
-    : `${formatNumber(unfit)} of ${actors(checked)} would not fit ${code}.`;
+  const verdict =
+    unfit === 0
+      ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`
+      : `${formatNumber(unfit)} of ${actors(checked)} would not fit ${code}.`;
   const loss =
     dropped.length === 0
       ? ''
       : ` It would drop ${counted(sumOf(dropped), 'running timer or call', 'running timers or calls')}.`;
-  return [...lines, `${verdict}${loss} Nothing was changed.`].join('\n');
+  const kept =
+    unknownEvents.length === 0
+      ? ''
+      : ` It would leave ${counted(sumOf(unknownEvents), 'event')} undelivered.`;
+  return [...lines, `${verdict}${loss}${kept} Nothing was changed.`].join('\n');
 }

@@ -33,7 +33,7 @@ import {
   parseQuery,
   wantsEvents,
 } from './headers.ts';
-import { addClientResource, type RouteContext } from './route-context.ts';
+import { addClientResource, addResource, type RouteContext } from './route-context.ts';
 import { formatPage, parseCondition, parsePage, watch, withConditions } from './route-helpers.ts';
 import { QUERIES } from './route-schemas.ts';
 
@@ -122,6 +122,15 @@ export function addActorRoutes(routes: RouteContext): void {
     { POST: 'read' },
     WATCH_BODY_BYTES,
   );
+  addResource(routes, '/outbox', {
+    GET: async (request, reply) => {
+      parseQuery(request, QUERIES.outbox);
+      const { after, limit } = parsePage(request);
+      const { items, hasMore, index } = await actors.messages(after, limit);
+      const texts = items.map((message) => JSON.stringify(message));
+      return formatPage(reply, texts, hasMore ? items.at(-1)?.id : null, index);
+    },
+  });
 }
 
 /**

@@ -20,6 +20,7 @@ const NO_BACKUP =
 const REFUSED_ROUTES = {
   '/actors': NO_ACTORS,
   '/actors/*': NO_ACTORS,
+  '/outbox': NO_ACTORS,
   '/leader': NO_LEADER,
   '/peers': FIXED_MEMBERS,
   '/backup': NO_BACKUP,
@@ -38,6 +39,7 @@ export function conflictBackend(node: ConflictNode): OpenBackend {
     read: refuse,
     history: refuse,
     list: refuse,
+    messages: refuse,
     counts: refuse,
     watch: refuse,
     findDeletion: refuse,

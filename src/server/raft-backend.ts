@@ -105,6 +105,10 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
           : await actors.countOlder(type, { ...filter, beforeMs }, yieldToEventLoop);
       return { groups, index: revision() };
     },
+    async messages(after, limit) {
+      await reach(null);
+      return { ...takePage(actors.messages(after), limit, ({ event }) => event.length), index: revision() };
+    },
     watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),
     async findDeletion(type, id, after) {
       const name = nameOf(type, id);

@@ -69,6 +69,7 @@ const ACTIONS: {
 } = {
   '/metrics': 'metrics',
   '/backup': 'backup',
+  '/outbox': 'backup',
   '/trace': 'trace',
   '/openapi.json': 'types',
   '/charts': 'types',

@@ -66,6 +66,7 @@ export const QUERIES = {
   conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
+  outbox: ['limit', 'after'],
   list: [...FILTERS, 'limit', 'after', 'count', 'stored'],
   bulk: [...FILTERS, 'all', 'limit', 'after'],
 } as const satisfies { readonly [route: string]: readonly Parameter[] };
@@ -253,6 +254,14 @@ export const OPERATIONS: Operations = {
       summary: 'Sends the later snapshots of many actors',
       body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR })) }),
       media: EVENTS,
+    },
+  ],
+  'GET /outbox': [
+    {
+      id: 'listOutbox',
+      summary: 'The events between actors that are not delivered yet, for `actorum actors check-upgrade`',
+      query: QUERIES.outbox,
+      answer: pageOf(OBJECT, TEXT),
     },
   ],
   'GET /charts': [

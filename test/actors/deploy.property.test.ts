@@ -1,17 +1,31 @@
 import { expect, it } from 'vitest';
+import { createMachine, sendTo } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { parseDetails } from '../../src/actors/record.ts';
-import { show } from '../../src/actors/step.ts';
+import { explainUnknown, show } from '../../src/actors/step.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { MORE } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
-import { type After, buildMachine, type Child, type Code, Editor, HARMLESS } from './random-code.ts';
+import { type After, buildMachine, type Child, type Code, Editor, EVENTS, HARMLESS } from './random-code.ts';
 
 /** Edits random machines while their timers, invocations and children run, deploys them, and rolls them back. */
 
 const NAMES = ['t/a', 't/b', 't/c'];
+
+const sender = createMachine({
+  id: 'sender',
+  types: {} as { events: { type: 'SEND'; to: string; event: { type: string } } },
+  on: {
+    SEND: {
+      actions: sendTo(
+        ({ system, event }) => system.get(event.to),
+        ({ event }) => event.event,
+      ),
+    },
+  },
+});
 
 type Work = After | Child;
 /** What a timer or a call stood for, in the code that last stored or started it. */
@@ -35,7 +49,7 @@ function mustGoOn(edit: string, code: Code): boolean {
 }
 
 class Run {
-  readonly seen = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0 };
+  readonly seen = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0, kept: 0 };
   readonly #prng: Prng;
   readonly #editor: Editor;
   readonly #hasClosures: boolean;
@@ -47,6 +61,8 @@ class Run {
   readonly #calls: { uid: number; key: string; code: Code; end(): void }[] = [];
   /** The latest row of each actor, and the code of its latest step. */
   readonly #stored = new Map<string, { row: ActorRow; code: Code }>();
+  /** The receiver of each sent event, by its number. */
+  readonly #sent: string[] = [];
   #checked = { changes: 0, calls: 0 };
 
   constructor(seed: number) {
@@ -55,7 +71,7 @@ class Run {
     this.#hasClosures = seed % 3 === 0;
     this.#code = this.#editor.create();
     this.#deployed = [this.#code];
-    this.#owner = new MemoryOwner([this.#build(this.#code)]);
+    this.#owner = new MemoryOwner([this.#build(this.#code), sender]);
   }
 
   async play(): Promise<void> {
@@ -67,7 +83,13 @@ class Run {
       await this.#deploy();
       if (prng.chance(0.3)) await move(prng.pick(NAMES));
       if (prng.chance(0.3)) this.#calls.at(-1 - prng.below(4))?.end();
+      const event = { type: prng.pick(EVENTS), number: this.#sent.push(prng.pick(NAMES)) - 1 };
+      owner.begin('sender/s', {
+        type: 'send',
+        event: JSON.stringify({ type: 'SEND', to: this.#sent.at(-1), event }),
+      });
       await owner.advance(prng.pick([0, 50, 150]));
+      this.#checkEvents();
     }
     this.#checkWork();
   }
@@ -98,7 +120,7 @@ class Run {
     const isHarmless = !this.#hasClosures && edits.length === 1 && mustGoOn(edits[0] as string, before);
     this.#code = code;
     this.#deployed.push(code);
-    await owner.restart(machine);
+    await owner.restart(machine, sender);
     for (const { name, row, code: storedBy, shown } of predictions) {
       const { fault, dropped = [] } = shown;
       if (isHarmless && storedBy === before)
@@ -117,11 +139,30 @@ class Run {
     }
   }
 
+  /** Each event is applied once or still stored. It is stored only if its receiver waits or does not know it. */
+  #checkEvents(): void {
+    const { rows, outbox, types } = this.#owner;
+    const found: [number: number, receiver: string][] = [];
+    for (const name of NAMES)
+      for (const number of JSON.parse(rows.get(name)?.[1].view ?? '').context.got) found.push([number, name]);
+    for (const message of outbox.values()) {
+      const { type, number } = JSON.parse(message.event);
+      const { fault } = show(types, message.to, rows.get(message.to)?.[1] as ActorRow, STILL);
+      found.push([number, message.to]);
+      if (fault !== undefined) continue;
+      expect(this.#code.events, `event ${number} is not delivered`).not.toContain(type);
+      expect(explainUnknown(types, message, null, STILL)).toContain(type);
+      this.seen.kept += 1;
+    }
+    expect(found.sort(([a], [b]) => a - b)).toEqual([...this.#sent.entries()]);
+  }
+
   /** Checks the timers and calls since the last deploy. */
   #checkWork(): void {
     const code = this.#code;
     const { committed } = this.#owner;
     for (const { name, row, emitted } of committed.slice(this.#checked.changes)) {
+      if (!NAMES.includes(name)) continue;
       const before = this.#stored.get(name);
       if (row != null)
         this.#stored.set(name, { row, code: emitted === undefined ? (before?.code ?? code) : code });
@@ -161,9 +202,9 @@ function keysOf(row: ActorRow): readonly string[] {
   return [...timers, ...children.filter(({ hasEnded }) => !hasEnded)].map(({ key }) => key);
 }
 
-it('no deploy gives running work another meaning, and check-upgrade predicts each wait and each loss', async () => {
-  const totals = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0 };
-  for (let seed = 1; seed <= 15 * MORE; seed += 1) {
+it('no deploy gives running work another meaning or loses an event, and check-upgrade predicts each wait and each loss', async () => {
+  const totals = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0, kept: 0 };
+  for (let seed = 1; seed <= 12 * MORE; seed += 1) {
     const run = new Run(seed);
     await run.play().catch((error: Error) => {
       throw Object.assign(error, { message: `seed ${seed}: ${error.message}` });

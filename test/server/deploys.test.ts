@@ -1,15 +1,21 @@
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { createMachine, fromPromise } from 'xstate';
+import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { actorsCommand } from '../../src/cli/actors.ts';
 import { runCommand } from '../support/command.ts';
-import { ownNodes } from './own-nodes.ts';
+import { type OwnNodes, ownNodes } from './own-nodes.ts';
 
 /** Deploys under running work. test/stores/postgres/conformance.test.ts runs this file on PostgreSQL, too. */
 
 const PATIENT = { timeout: 60_000 };
 const DAY = 86_400_000;
+
+function checkUpgrade({ urls, directory }: Pick<OwnNodes, 'urls' | 'directory'>, machines: string) {
+  symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
+  writeFileSync(join(directory, 'next.mjs'), `import { createMachine } from 'xstate';\n${machines}`);
+  return runCommand(actorsCommand, ['check-upgrade', 'next.mjs', '--via', urls[0] as string], directory);
+}
 
 it('a deploy gives no timer and no call to another transition, and check-upgrade says what it drops', async () => {
   const calls: string[] = [];
@@ -39,19 +45,12 @@ it('a deploy gives no timer and no call to another transition, and check-upgrade
   await expect.poll(() => calls, PATIENT).toHaveLength(1);
   const [, deadline] = (await order.getSnapshot())?.timers ?? [];
 
-  symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
-  writeFileSync(
-    join(directory, 'next.mjs'),
-    `import { createMachine } from 'xstate';
-    const machineOf = (open) => createMachine({ initial: 'open', states: { open, end: {}, late: {} } });
+  const { status, stdout } = await checkUpgrade(
+    { urls, directory },
+    `const machineOf = (open) => createMachine({ initial: 'open', states: { open, end: {}, late: {} } });
     export const order = machineOf({ after: { ${14 * DAY}: 'end' } });
     export const offer = machineOf({ after: { ${3 * DAY}: 'late' } });
     export const payment = machineOf({});`,
-  );
-  const { status, stdout } = await runCommand(
-    actorsCommand,
-    ['check-upgrade', 'next.mjs', '--via', urls[0] as string],
-    directory,
   );
   expect(status).toBe(1);
   expect(stdout).toMatch(/^offer, 1 actor: it is unclear whether .* \(to end\) has become .* \(to late\)/m);
@@ -111,4 +110,56 @@ it('idle actors start the work that their migration adds, and "actors migrate" s
   expect(keys.size).toBe(60);
   await order('paused').resume();
   await expect.poll(() => keys.size, PATIENT).toBe(61);
+});
+
+it('check-upgrade finds the waiting events that earlier code does not know', async () => {
+  const toAccount = (type: string) => sendTo(({ system }) => system.get('account/a'), { type });
+  const clerk = createMachine({ id: 'clerk', on: { AUDIT: {} } });
+  const { client, urls, directory, ask } = await ownNodes({
+    payment: createMachine({
+      on: {
+        PAY: { actions: [toAccount('CREDIT'), toAccount('CREDIT'), toAccount('NOTE')] },
+        MEET: { actions: assign({ clerk: ({ event }) => event.clerk }) },
+        AUDIT: { actions: sendTo(({ context }) => context.clerk, { type: 'AUDIT' }) },
+      },
+    }),
+    account: createMachine({
+      invoke: { id: 'clerk', src: clerk },
+      on: {
+        CREDIT: {},
+        NOTE: {},
+        INTRODUCE: {
+          actions: sendTo(
+            ({ system }) => system.get('payment/p'),
+            ({ self }) => ({ type: 'MEET', clerk: self.getSnapshot().children.clerk }),
+          ),
+        },
+      },
+    }),
+  });
+  const [payment, account] = [client.actor('payment', 'p'), client.actor('account', 'a')];
+  await account.send({ type: 'INTRODUCE' });
+  await expect.poll(async () => (await payment.getSnapshot())?.context.clerk, PATIENT).toBeDefined();
+  await account.pause();
+  for (const type of ['PAY', 'AUDIT']) await payment.send({ type });
+  const first = (await ask('GET', '/outbox?limit=3')).body;
+  const second = (await ask('GET', `/outbox?after=${encodeURIComponent(first.next)}`)).body;
+  expect([first.items.length, second.items.length, second.next]).toEqual([3, 1, null]);
+
+  const { status, stdout } = await checkUpgrade(
+    { urls, directory },
+    `export const payment = createMachine({});
+    export const account = createMachine({
+      id: 'account', invoke: { id: 'clerk', src: createMachine({ id: 'clerk' }) }, on: { NOTE: {} },
+    });`,
+  );
+  expect([status, ...stdout.split('\n')]).toEqual([
+    1,
+    'account, 2 waiting events: the machine account does not know CREDIT',
+    '  a',
+    'account, 1 waiting event: the machine clerk does not know AUDIT',
+    '  a',
+    'next.mjs fits all stored actors: 2 checked. It would leave 3 events undelivered. Nothing was changed.',
+    '',
+  ]);
 });

@@ -69,6 +69,11 @@ export class OutboxTables {
     return Array.from(this.#items.scan<MailboxItem>(MAILBOXES), ([, item]) => decodeCounts(item));
   }
 
+  /** Lists the messages of all receivers whose ids come after `after`. They are read lazily. */
+  *list(after: string | null): Iterable<OutboxMessage> {
+    for (const [, [, [, message]]] of this.#items.scan<MessageItem>(OUTBOX, after)) yield message;
+  }
+
   countsOf(to: string): MailboxCounts {
     return decodeCounts(this.#items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
   }

@@ -1,4 +1,4 @@
-import type { ActorSummary } from '../../../machines/durable/changes.ts';
+import type { ActorSummary, OutboxMessage } from '../../../machines/durable/changes.ts';
 
 import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import {
@@ -32,7 +32,7 @@ import {
 } from './rows.ts';
 import type { Topology } from './worker.ts';
 
-type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'hasElsewhere' | 'findDeletion'>;
+type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'>;
 type ReadHost = Pick<OwnerHost, 'types' | 'sandbox' | 'hasOtherCode'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
@@ -156,6 +156,22 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         };
       });
       return { items, hasMore: rows.length > page.length, index: 0 };
+    },
+
+    async messages(after, limit) {
+      const rows = await query<{ message: string | null; is_undelivered: boolean }>(
+        `select case when ${earlier('characters', 'id')} <= ${PAGE_CHARACTERS} then message end as message, is_undelivered
+         from (select * from $schema.outbox where id > $1 order by id limit $2) page
+         order by id`,
+        toText(after ?? ''),
+        limit + 1,
+      );
+      const items = rows
+        .slice(0, limit)
+        .flatMap(({ message, is_undelivered: isUndelivered }): OutboxMessage[] =>
+          message === null ? [] : [{ ...JSON.parse(message), ...(isUndelivered && { isUndelivered }) }],
+        );
+      return { items, hasMore: rows.length > items.length, index: 0 };
     },
 
     async counts(type, filter) {

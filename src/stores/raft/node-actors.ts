@@ -1,5 +1,10 @@
 import { filter, map, merge, type Observable } from 'rxjs';
-import { type ActorChange, type ActorRow, summaryOf } from '../../../machines/durable/changes.ts';
+import {
+  type ActorChange,
+  type ActorRow,
+  type OutboxMessage,
+  summaryOf,
+} from '../../../machines/durable/changes.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import {
   type ActorCount,
@@ -57,6 +62,11 @@ export class NodeActors {
   history(type: string, id: string, after: number): ReturnType<ActorTables['history']> | null {
     const name = nameOf(type, id);
     return this.#tables.get(name) === null ? null : this.#tables.history(name, after);
+  }
+
+  /** @see ActorService.messages */
+  messages(after: string | null): Iterable<OutboxMessage> {
+    return this.#tables.outbox.list(after);
   }
 
   /** @see ChangeSource.past */

@@ -4,9 +4,12 @@ import { killed } from './kill.ts';
 /** The most deploys of new code in a run. */
 export const LAST_BUILD = 20;
 
+/** Whether a build knows no event that actors send to each other. A run never ends with such a build. */
+export const lacksMessages = (build: number) => build % 4 === 1;
+
 /**
  * A node restarts with changed code: the next build, the one that others have already, or the one before. Each build has
- * other delays and guards, and every second one a later version of the machines (`src/testing/scenario/scenario.ts`).
+ * edited machines, and every second one a later version of them (`src/testing/scenario/environment.ts`).
  */
 export const deploy: Fault<'kill' | null> = {
   name: 'deploy',

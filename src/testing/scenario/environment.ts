@@ -1,11 +1,13 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Environment, InvocationResult, Versions } from '../../actors/environment.ts';
+import type { Code, Environment, InvocationResult } from '../../actors/environment.ts';
 import { type ChildRecord, splitName } from '../../actors/record.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
 import { hash } from '../../util/hash.ts';
+import { lacksMessages } from '../faults/deploy.ts';
+import { editMachine, originalChild } from './edits.ts';
 
 export type SimulationOptions = {
-  /** The number of simulated deploys so far. Later builds have other delays, later versions, and refuse some events. */
+  /** The number of simulated deploys so far. Later builds have edited machines, later versions, and refuse some events. */
   readonly build?: number;
   readonly runsActions?: boolean;
   /** The results with which an invocation can end. Without any, it stays open. */
@@ -35,14 +37,20 @@ export function createSimulatedEnvironment({
     recordsCauses: true,
     // A simulated invocation fails in the same way at each attempt, and a run is short.
     maxRetries: 2,
-    deploy: (given) => addVersions(given, Math.floor(build / 2)),
+    deploy: (given) => ({
+      machine: editMachine(given.machine, build),
+      ...addVersions(given, Math.floor(build / 2)),
+    }),
+    lacksMessages: lacksMessages(build),
     scaleDelay: (ms) => compressDelay(ms) * (1 - (build % 3) / 10),
     defaultInput: (name) => defaultInput(name, splitName(name)[1]),
     refusesEvent: (type) => build > 0 && (hash(build, type) >>> 8) % 5 === 0,
     runStep: (nowMs, seed, run) => withVirtualGlobals(nowMs, () => hash(0, seed()), run),
     onAttempt,
-    startWork({ child, machine, nowMs, timers, settle }) {
-      const results = listResults(child, machine);
+    startWork({ child, type: { machine, exported }, nowMs, timers, settle }) {
+      const id = child.parent === undefined ? originalChild(machine, child.id) : child.id;
+      const src = child.src.replace(`.${child.id}`, `.${id}`);
+      const results = listResults({ ...child, id, src }, exported);
       // The same key gets the same result, as from a service that recognises repeated calls.
       const result = results[(hash(0, child.key) >>> 8) % results.length];
       const ms = (hash(nowMs, child.key) >>> 8) % MAX_INVOCATION_MS;
@@ -58,7 +66,7 @@ function compressDelay(ms: number): number {
 }
 
 /** Adds `count` later versions, whose migrations change nothing. */
-function addVersions({ version, chain }: Versions, count: number): Versions {
+function addVersions({ version, chain }: Code, count: number): Omit<Code, 'machine'> {
   const versions = Array.from({ length: count }, (_, at) => `${version || 0}.${at + 1}`);
   const steps = versions.map((to, at) => ({
     from: versions[at - 1] ?? version,

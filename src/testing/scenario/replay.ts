@@ -1,15 +1,32 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
 import type { IdempotencyKey, JsonEvent } from '../../../machines/operations.ts';
-import { listStates } from '../../actors/actor-types.ts';
-import { listInvocations, parseDetails, parseView, restingStateOf, splitName } from '../../actors/record.ts';
+import { knowsEvent, listStates } from '../../actors/actor-types.ts';
+import {
+  explainEvent,
+  listInvocations,
+  parseDetails,
+  parseView,
+  restingStateOf,
+  splitName,
+} from '../../actors/record.ts';
 import { hashRow, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
 import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { isUsageError } from '../../util/usage.ts';
+import { meaningOf, originalTimer } from './edits.ts';
 import type { Copy, Property, Scenario } from './scenario.ts';
-import { argumentsIn, failureText, isFinding, nodesIn, type Observed, observe, pathsOf } from './world.ts';
+import {
+  argumentsIn,
+  failureText,
+  isFinding,
+  nodesIn,
+  type Observed,
+  observe,
+  pathsOf,
+  typeOf,
+} from './world.ts';
 
 /** What is wrong with a run. The message is one sentence. */
 export class Finding extends Error {
@@ -54,7 +71,7 @@ export const formatKey = ({ clientId, number }: IdempotencyKey) => `${clientId} 
 export class Replay {
   /** The requests of clients, by their names. */
   readonly requests = new Map<string, { readonly index: number; readonly actor: string }>();
-  readonly counts = { events: 0, refused: 0, timers: 0, promises: 0, messages: 0 };
+  readonly counts = { events: 0, refused: 0, timers: 0, promises: 0, messages: 0, kept: 0 };
   /** The first error of a machine with guessed events. */
   failure: string | null = null;
   readonly #scenario: Scenario;
@@ -117,6 +134,7 @@ export class Replay {
       throw new Finding('wrong-state', actor, text);
     }
     this.#checkCause(actor, index, cause, before);
+    if (before !== null && row != null) checkMeaning(actor, index, cause, before, row);
     if (cause.type === 'attempt') {
       this.#attemptMs.set(actor, timeMs);
       this.#anyAttemptMs = timeMs;
@@ -133,6 +151,7 @@ export class Replay {
       this.counts[row === undefined ? 'refused' : 'events'] += 1;
     }
     for (const id of taken) this.#take(id, index, before !== null && emitted === undefined);
+    this.counts.kept += kept.length;
     for (const id of kept) {
       const message = this.#outbox.get(id);
       if (message !== undefined) this.#outbox.set(id, { ...message, isUndelivered: true });
@@ -175,8 +194,12 @@ export class Replay {
         expect(actor, sinceMs, 'lost-promise', `the promise ${id} of ${actor} never ended`);
       }
     }
-    for (const { from, to, sentMs, isUndelivered } of this.#outbox.values()) {
-      if (!isUndelivered && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
+    // The sent events add up: each was taken by a step, waits for a suspended actor, or is unknown to the last code.
+    for (const { from, to, child, event, sentMs, isUndelivered } of this.#outbox.values()) {
+      const isKnown = () =>
+        child === undefined &&
+        knowsEvent(typeOf(this.#scenario, to).machine, JSON.parse(explainEvent(event)).type);
+      if ((!isUndelivered || isKnown()) && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
         expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
     }
     for (const { names, held } of this.#copies.values()) {
@@ -278,6 +301,50 @@ export class Replay {
       }
     }
   }
+}
+
+/**
+ * No deploy changes what a running timer or invocation stands for.
+ * @throws Finding
+ */
+function checkMeaning(
+  actor: string,
+  index: number,
+  { type, event }: RecordedCause,
+  before: ActorRow,
+  after: ActorRow,
+): void {
+  const due = parseDetails(before).timers?.[0]?.id;
+  const isAfter = type === 'timer' && event !== undefined && due?.startsWith('xstate.after.');
+  if (isAfter && ![null, originalTimer(event.type)].includes(originalTimer(due as string)))
+    throw new Finding(
+      'changed-work',
+      actor,
+      `the timer ${due} of ${actor} fired as ${event.type} at index ${index}`,
+    );
+  const later = listMeanings(after);
+  for (const [key, meaning] of listMeanings(before)) {
+    if ((later.get(key) ?? meaning) === meaning) continue;
+    throw new Finding(
+      'changed-work',
+      actor,
+      `${key} of ${actor} went to another after or invoke at index ${index}`,
+    );
+  }
+}
+
+/** The meanings of the root's timers and invoked children, by their keys. */
+function listMeanings(row: ActorRow): ReadonlyMap<string, string> {
+  const { declared = [], timers = [], children = [] } = parseDetails(row);
+  const own = [
+    ...timers.filter(({ from }) => from === undefined),
+    ...children.filter(({ parent }) => parent === undefined),
+  ];
+  return new Map(
+    own.flatMap(({ key, id }) =>
+      declared.filter((one) => one.id === id).map((one) => [key, meaningOf(one)] as const),
+    ),
+  );
 }
 
 /** The event of a step. The end of an invocation is named as its parent gets it. */

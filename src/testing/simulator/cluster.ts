@@ -4,6 +4,7 @@ import type { Membership } from '../../../machines/raft/types.ts';
 import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
+import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
@@ -97,7 +98,8 @@ export class Cluster {
     this.faults.heal();
     record('heal', [], '');
     // A deploy that has begun is completed.
-    const build = Math.max(...this.hosts.flatMap((host) => [host.build, host.latestBuild]));
+    const latest = Math.max(...this.hosts.flatMap((host) => [host.build, host.latestBuild]));
+    const build = lacksMessages(latest) ? latest + 1 : latest;
     for (const host of this.hosts) {
       host.build = build;
       if (host.node !== null && host.startedBuild !== build) this.#crash(host, 'lost');

@@ -64,15 +64,28 @@ it.each(Object.entries({ order, seats }))(
       return;
     }
     let hasMetLaterVersion = false;
+    let hasEdited = false;
     // Only some seeds ask a leader for an actor after its rollback.
     for (let seed = 1; seed <= 3 * MORE || (!hasMetLaterVersion && seed <= 10); seed += 1) {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
       hasMetLaterVersion ||= JSON.stringify(history).includes('deploy the later code');
+      hasEdited ||= /xstate\.after\.\w+~\d/.test(JSON.stringify(history));
     }
-    expect(hasMetLaterVersion).toBe(true);
+    expect([hasMetLaterVersion, hasEdited]).toEqual([true, true]);
   },
 );
+
+it('events between actors wait as dead letters through deploys, and all arrive', () => {
+  const options = { nodes: '3', 'time-limit': '4', rate: '60', 'max-delay-ms': '10', nemesis: 'deploy@3' };
+  let kept = 0;
+  for (let seed = 1; seed <= MORE || (kept === 0 && seed <= 10); seed += 1) {
+    const { failure, verdict } = simulateActors(seats, seed, options);
+    expect(failure, `seed ${seed}`).toBeNull();
+    kept += (verdict.details.actors as { kept: number }).kept;
+  }
+  expect(kept).toBeGreaterThan(0);
+});
 
 it('promises that wait, time out and are retried all end, through kills and deploys', () => {
   const machine = xstate.setup({ actors: { call: xstate.fromPromise(async () => {}) } }).createMachine({
