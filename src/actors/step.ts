@@ -493,7 +493,7 @@ export type Shown = {
   readonly takes: readonly string[];
   /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
   readonly fault?: string;
-  /** The running timers and children that this code stops with the actor's next step, in words. */
+  /** The running timers and children that this code would stop or ignore, in words. */
   readonly dropped?: readonly string[];
 };
 
@@ -526,8 +526,9 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   const live = new LiveActor(types, type, name, context);
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
-    const { hasChanged, dropped, start } = restore(live, row);
+    const { hasChanged, dropped: stopped, start } = restore(live, row);
     const migrated = hasChanged ? save(live) : row;
+    const dropped = [...stopped, ...listUnknownTimers(live)];
     // A step would fail if that work cannot be started or stored.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;
@@ -538,6 +539,14 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   } finally {
     live.phase = 'discarded';
   }
+}
+
+/** Describes the actor's delayed events for itself that its machines no longer know. They would fire without effect. */
+function listUnknownTimers(live: LiveActor): readonly string[] {
+  return live.timers.flatMap(({ from, to = [live.name, from], event }) => {
+    const machine = to[0] === live.name ? machineOf(live.findActor(to[1])?.logic) : null;
+    return machine === null || knowsEvent(machine, event.type) ? [] : `delayed event ${event.type}`;
+  });
 }
 
 /**

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, fromPromise, setup, spawnChild } from 'xstate';
+import { type AnyStateMachine, assign, fromPromise, raise, setup, spawnChild } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { isLater } from '../../src/actors/migration.ts';
 import { parseDetails } from '../../src/actors/record.ts';
@@ -286,6 +286,13 @@ describe('running work', () => {
 
   it('gives no timer to a reminder that has fired', async () => {
     expect(await deploy(code({ after: { 1: remind, 9: warn } }), code({ after: { 1: remind } }), 5)).toBe('');
+  });
+
+  it('includes a delayed event that the code no longer knows', async () => {
+    const entry = ['KEPT', 'GONE'].map((type) => raise({ type }, { delay: 9 }));
+    const owner = await ownerWith(code({ entry, on: { KEPT: 'x', GONE: 'y' } }));
+    owner.crash(code({ on: { KEPT: 'x' } }));
+    expect(read(owner).dropped).toEqual(['delayed event GONE']);
   });
 
   it('follows a target that the migration renames, and no other', async () => {

@@ -32,7 +32,10 @@ import {
 } from './rows.ts';
 import type { Topology } from './worker.ts';
 
-type Reads = Pick<ActorService, 'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'>;
+type Reads = Pick<
+  ActorService,
+  'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
+>;
 type ReadHost = Pick<OwnerHost, 'types' | 'sandbox' | 'hasOtherCode'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
