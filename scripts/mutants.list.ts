@@ -1247,8 +1247,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an event of the outbox is delivered again by the next owner',
-    file: 'src/replica/raft/actor-tables.ts',
-    search: 'for (const id of taken) this.#items.set(OUTBOX + id, undefined);',
+    file: 'src/replica/raft/outbox-tables.ts',
+    search: 'for (const id of taken) this.#remove(id);',
     replace: '',
     ...DEPLOYS,
   },
@@ -1355,7 +1355,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a worker passes a message on twice',
     file: 'src/stores/postgres/store.ts',
-    search: 'this.#unmarked = kept;',
+    search: 'this.#unmarked.push({ id, epoch: home.epoch });',
     replace: '',
     test: 'test/stores/postgres/store.test.ts',
     title: 'moves actors from Raft to PostgreSQL and back',
@@ -1375,6 +1375,22 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[]',
     test: 'test/stores/postgres/store.test.ts',
     title: 'reads the record of an idempotency key only if there may be one',
+  },
+  {
+    name: 'a load forgets the order in which states were entered',
+    file: 'src/actors/xstate-internals.ts',
+    search: 'if (order === undefined) return {};',
+    replace: 'return {};',
+    test: 'test/actors/differential.property.test.ts',
+    title: 'supported XState',
+  },
+  {
+    name: 'a ref from an invocation belongs to another copy of the actor',
+    file: 'src/actors/step.ts',
+    search: 'live.withOwnRefs(cause.event)',
+    replace: 'cause.event',
+    test: 'test/actors/differential.property.test.ts',
+    title: 'supported XState',
   },
   {
     name: 'an event that the code does not know is dropped',

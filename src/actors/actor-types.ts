@@ -44,6 +44,8 @@ export type DurableMeta = {
    * forever.
    */
   readonly retention?: number | string;
+  /** The name under which children find the actor with `system.get`, like the option `systemId` of `createActor`. */
+  readonly systemId?: string;
   readonly classes?: { readonly [name: string]: StoredClass };
   /**
    * Concurrency, timeout and retry options for promise actors. Each key is a name from `setup({ actors })`, or the `id`
@@ -58,6 +60,7 @@ export const CLUSTER_META: readonly string[] = [
   'migrate',
   'history',
   'retention',
+  'systemId',
   'classes',
   'sources',
 ] satisfies (keyof DurableMeta)[];
@@ -78,6 +81,7 @@ export type ActorType = {
   readonly historySteps: number | null;
   /** How long to keep finished actors, or null to keep them forever. */
   readonly retentionMs: number | null;
+  readonly systemId: string | undefined;
   /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
 };
@@ -266,7 +270,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;
-  const { creation = 'implicit', history, retention } = (machine.config.meta ?? {}) as DurableMeta;
+  const { creation = 'implicit', history, retention, systemId } = (machine.config.meta ?? {}) as DurableMeta;
   if (creation !== 'implicit' && creation !== 'explicit') {
     const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
     throw new UsageError(text, 'it takes "implicit" or "explicit"');
@@ -281,10 +285,16 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
       `meta.retention of ${name} is ${JSON.stringify(retention)}`,
       `it takes ${DURATIONS}`,
     );
+  if (systemId !== undefined && (typeof systemId !== 'string' || systemId === ''))
+    throw new UsageError(
+      `meta.systemId of ${name} is ${JSON.stringify(systemId)}`,
+      'it takes a name, such as "root"',
+    );
   return {
     name,
     machine,
     exported: machine,
+    systemId,
     historySteps: history ?? null,
     retentionMs,
     schemas: readSchemas(name, machine),

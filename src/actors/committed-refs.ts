@@ -1,5 +1,6 @@
 import type { AnyEventObject, Observer } from 'xstate';
 import type { LiveActor } from './live-actor.ts';
+import { refusing } from './values.ts';
 import * as xstate from './xstate-internals.ts';
 
 /** A `subscribe` observer or `on` listener that is registered on an actor or one of its children. */
@@ -21,20 +22,27 @@ export class CommittedRefs {
 
   /**
    * Patches the actor refs in `live` so that they always reflect the latest committed step.
-   * @param self the invoked child that is running in `live`. Its ref is not patched
+   * Methods that would only change the copy throw instead.
+   * @param self the invoked child that is running in `live`. What it emits reaches its listeners in all copies
    */
   connect(live: LiveActor, self?: xstate.Actor): void {
-    xstate.redirectSystem(live.root, () => (this.#latest ?? live).root);
+    const refuse = (method: string) =>
+      refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
+    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
+    xstate.redirectSystem(live.root, listAll, refuse);
+    self?.on('*', (event) => this.#emit(self.sessionId, event));
     for (const actor of [live.root, ...live.children.keys()]) {
-      if (actor === self) continue;
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
         const latest = (this.#latest ?? live).findActor(key);
-        const snapshot = xstate.snapshotOf(latest ?? actor);
-        return latest === undefined && snapshot.status === 'active'
-          ? { ...snapshot, status: 'stopped' }
-          : snapshot;
+        const own = xstate.snapshotOf(actor);
+        const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
+        // An attempt that was stopped must see that, although its invocation goes on with another attempt.
+        if (actor === self) return snapshot.status === 'active' && own.status !== 'active' ? own : snapshot;
+        return latest === undefined && own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
       };
+      const getPersistedSnapshot = (options?: unknown) =>
+        actor.logic.getPersistedSnapshot(getSnapshot() as never, options);
       const subscribe = (next?: unknown, error?: unknown, complete?: unknown) => {
         const observer = (typeof next === 'object' ? next : { next, error, complete }) as Watcher['observer'];
         const snapshot = getSnapshot();
@@ -48,7 +56,7 @@ export class CommittedRefs {
           type === '*' || type === event.type ? listener(event) : undefined;
         return this.#watch({ key, observer: { emit } });
       };
-      Object.assign(actor, { getSnapshot, subscribe, on });
+      Object.assign(actor, { getSnapshot, getPersistedSnapshot, subscribe, on, stop: refuse('stop') });
     }
   }
 
@@ -74,6 +82,10 @@ export class CommittedRefs {
         }
       }
     }
+  }
+
+  #emit(key: string, event: AnyEventObject): void {
+    for (const watcher of [...this.#watchers]) if (watcher.key === key) watcher.observer.emit?.(event);
   }
 
   #watch(watcher: Watcher): { unsubscribe(): void } {

@@ -1,6 +1,8 @@
 import type { ActorChange, ActorRow, StoredStep } from '../../machines/durable/changes.ts';
 import { richText } from '../client/values.ts';
+import { replaceObjects } from '../util/containers.ts';
 import type { ActorTypes } from './actor-types.ts';
+import { isError, selectFields } from './error-fields.ts';
 import { listInvocations, splitName } from './record.ts';
 import type { Cause, Edit, StepResult } from './step.ts';
 import { REJECTED, RESOLVED } from './xstate-internals.ts';
@@ -57,12 +59,22 @@ function formatEvent(
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = describeEvent(types, cause, before, event) ?? shown;
-    const text = richText(shown);
+    const text = richText(hideSecrets(types, shown));
     if (text.length <= MAX_EVENT_LENGTH) return text;
   } catch {
     // The event cannot be serialized as JSON. Fall through and record only its type.
   }
   return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
+}
+
+/** Keeps credentials out of the history. They come with errors, and with the responses of HTTP clients. */
+function hideSecrets<T>({ codec }: ActorTypes, event: T): T {
+  return replaceObjects(codec.cleanErrors(event), (one) => {
+    const isExchange = 'headers' in one && ('request' in one || 'config' in one || 'req' in one);
+    if (!isExchange || isError(one)) return one;
+    const names = Object.keys(one).filter((name) => !name.startsWith('_'));
+    return Object.fromEntries(selectFields(one, names, (value) => codec.canStore(value)));
+  });
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
+import { replaceObjects } from '../util/containers.ts';
 import type { ActorType, ActorTypes } from './actor-types.ts';
 import { type Invocation, splitName, type TimerRecord } from './record.ts';
 import { plainText, type Refs, refusing } from './values.ts';
@@ -46,6 +47,7 @@ export type LiveChild = { logic: AnyActorLogic; invocation?: Invocation | undefi
  * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
  */
 const MAX_MICROSTEPS = 100_000;
+const SWEEP_EVERY = 1000;
 const ADDRESS = Symbol('address');
 
 /**
@@ -85,6 +87,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
   #remote: Map<string, object> | null = null;
+  /** After the step: the first ref that has come here for each actor that this copy lacks, by its `sessionId`. */
+  #later: Map<string, WeakRef<object>> | null = null;
   /** The actors that took a transition for the event being delivered. */
   #moved: Actor[] = [];
   #microsteps = 0;
@@ -98,7 +102,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.type = type;
     this.name = name;
     this.#context = context;
-    this.root = xstate.createRoot(name, this);
+    this.root = xstate.createRoot(name, type.systemId, this);
     this.#observe(this.root);
     if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
   }
@@ -177,6 +181,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   onActor(child: Actor): void {
+    if (this.phase === 'ended')
+      throw new Error(`${this.name} gets children only within its steps; call createActor without "parent"`);
     if (!this.types.environment.runsActions) xstate.skipOwnActions(child);
     this.#observe(child);
     if (this.phase !== 'stepping') return;
@@ -275,18 +281,44 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (own !== undefined) return own;
     this.#remote ??= new Map();
     const sessionId = key ?? name;
-    const ref = this.#remote.get(sessionId) ?? {
-      [ADDRESS]: address,
-      id: sessionId,
-      sessionId,
-      send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
-      toJSON: () => ({ xstate$$type: 1, id: sessionId }),
-      getSnapshot: refusing(
-        () =>
-          new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
-      ),
-    };
+    const ref = this.#remote.get(sessionId) ??
+      this.#later?.get(sessionId)?.deref() ?? {
+        [ADDRESS]: address,
+        id: sessionId,
+        sessionId,
+        send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
+        toJSON: () => ({ xstate$$type: 1, id: sessionId }),
+        getSnapshot: refusing(
+          () =>
+            new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
+        ),
+      };
     this.#remote.set(sessionId, ref);
+    return ref;
+  }
+
+  /**
+   * Replaces the refs within a value that come from other copies of the actor. Each step and each invocation has its
+   * own copy. XState compares refs by identity, so each copy must see one ref for each actor.
+   */
+  withOwnRefs<T>(value: T): T {
+    return replaceObjects(value, (one) => {
+      const address = this.addressOf(one);
+      if (address === undefined) return one;
+      const own = address[0] === this.name ? this.findActor(address[1]) : undefined;
+      return own ?? (this.phase === 'ended' ? this.#remember(one as Actor) : this.refOf(address));
+    });
+  }
+
+  /** A callback can run for days and see many refs, so it remembers only those that it still holds. */
+  #remember(ref: Actor): object {
+    this.#later ??= new Map();
+    const known = this.#remote?.get(ref.sessionId) ?? this.#later.get(ref.sessionId)?.deref();
+    if (known !== undefined) return known;
+    this.#later.set(ref.sessionId, new WeakRef(ref));
+    if (this.#later.size % SWEEP_EVERY === 0)
+      for (const [sessionId, weak] of this.#later)
+        if (weak.deref() === undefined) this.#later.delete(sessionId);
     return ref;
   }
 

@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
-import { richText } from '../client/values.ts';
+import { plainText, type Types, withTypes } from '../client/values.ts';
 import { describeSpawns, describeState } from './declarations.ts';
 import type { LiveActor, LiveTimer } from './live-actor.ts';
 import { formatDeclaration } from './matching.ts';
@@ -47,7 +47,7 @@ type Fields = { [name: string]: unknown };
 export function save(live: LiveActor): ActorRow {
   const { root, types, type } = live;
   const snapshot = xstate.snapshotOf(root);
-  const { value, status, context, output } = snapshot;
+  const { status, context, output } = snapshot;
   const runs = (actor: Actor | undefined) =>
     status === 'active' && actor !== undefined && xstate.isRunning(actor);
   const timers = live.timers.filter(({ to, from }) =>
@@ -72,7 +72,7 @@ export function save(live: LiveActor): ActorRow {
     );
   // Keep a terminated child for as long as any stored value holds a ref to it.
   const refs: Refs = {
-    refOf: () => undefined,
+    refOf: (address) => live.refOf(address),
     addressOf(one) {
       const address = live.addressOf(one);
       if (address?.[0] === live.name) keep(live.findActor(address[1]));
@@ -81,7 +81,8 @@ export function save(live: LiveActor): ActorRow {
   };
   let children: readonly Actor[];
   let text: string | undefined;
-  let isPlain: boolean;
+  /** The context and the output as the next step will read them. Null if they are plain JSON. */
+  let stored: Data | null;
   do {
     children = [...kept];
     const data: Data = {};
@@ -89,9 +90,10 @@ export function save(live: LiveActor): ActorRow {
     if (children.length > 0) data.children = children.map((child) => saveChildData(live, child, runs(child)));
     if (timers.length > 0) data.events = timers.map(({ event }) => event);
     const seen = new Set<object>();
-    isPlain = isJson(context, seen) && isJson(data, seen);
+    const isPlain = isJson(context, seen) && isJson(data, seen);
     const pathOf = (path: string) => describePath(path, children, timers);
-    if (!isPlain) text = types.codec.encode({ context, ...data }, pathOf, refs);
+    stored = null;
+    if (!isPlain) ({ text, copy: stored } = types.codec.store({ context, ...data }, pathOf, refs));
     else text = Object.keys(data).length === 0 ? undefined : JSON.stringify(data);
   } while (kept.size > children.length);
 
@@ -99,6 +101,7 @@ export function save(live: LiveActor): ActorRow {
     version: type.version || undefined,
     code: timers.length + children.length === 0 ? undefined : types.fingerprint,
     history: xstate.saveHistory(snapshot),
+    order: xstate.saveOrder(snapshot),
     declared: timers.length + children.length === 0 ? undefined : listDeclarations(live, root),
     children:
       children.length === 0 ? undefined : children.map((child) => buildChildRecord(live, child, runs)),
@@ -106,12 +109,21 @@ export function save(live: LiveActor): ActorRow {
     spawned: live.spawned || undefined,
     data: text,
   };
-  const view = isPlain
-    ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
-    : richText({ value, status, context: context ?? null, output: output ?? null });
+  const view = buildView(snapshot, stored);
   const row = buildRow(view, details as Details);
   if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
+}
+
+/** Serializes what clients see of an actor. @param stored its context and output, unless they are plain JSON */
+function buildView({ value, status, context, output }: Snapshot, stored: Data | null): string {
+  // JSON shows a missing output as null, too.
+  const types: Types = output === null ? [['null', 'output']] : [];
+  const text =
+    stored === null
+      ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
+      : plainText({ value, status, context: stored.context ?? null, output: stored.output ?? null }, types);
+  return withTypes(text, types);
 }
 
 function childrenOf(actor: Actor): { [slot: string]: Actor | undefined } {
@@ -182,6 +194,7 @@ function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) =>
     value: snapshot.value,
     version: (machine && live.types.findVersions(machine).version) || undefined,
     history: xstate.saveHistory(snapshot),
+    order: xstate.saveOrder(snapshot),
     declared: machine && runs(child) ? listDeclarations(live, child) : undefined,
     invocation: runs(child) ? invocation : undefined,
   } as ChildRecord;
@@ -254,7 +267,13 @@ export function restore(live: LiveActor, row: ActorRow, replacement?: Replacemen
   loader.machine(
     live.root,
     live.type.machine,
-    { version: details.version, history: details.history, declared: details.declared, value } as ChildRecord,
+    {
+      version: details.version,
+      history: details.history,
+      order: details.order,
+      declared: details.declared,
+      value,
+    } as ChildRecord,
     own,
     replacement,
     status === 'done',
@@ -324,6 +343,7 @@ class Loader {
     const { output, error } = data;
     const snapshot = {
       ...resolved,
+      ...(!isMoved && xstate.restoreOrder(resolved, record.order)),
       status,
       context: current.context,
       output,
@@ -370,7 +390,11 @@ class Loader {
     actor.src = src;
     if (invoke) xstate.identify(actor, invoke.id, record.key);
     if (!hasEnded)
-      xstate.link(actor, record.systemId, invoke ? !!invoke.onSnapshot : record.isSynced === true);
+      xstate.link(
+        actor,
+        invoke ? invoke.systemId : record.systemId,
+        invoke ? !!invoke.onSnapshot : record.isSynced === true,
+      );
     if (record.slot !== undefined && !isDropped) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
     try {
       if (logic === undefined) throw new Error(`setup({ actors }) lacks "${src}"`);

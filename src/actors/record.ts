@@ -19,6 +19,8 @@ export type MachineRecord = {
   readonly version?: string;
   /** Maps the id of each history state to the ids of the states that it restores. */
   readonly history?: { readonly [id: string]: readonly string[] };
+  /** The ids of the active states in the order of their entry. Omitted if the state value implies all that matters. */
+  readonly order?: readonly string[];
   /** What the ids of its timers and children stood for in the code that stored it. Omitted if none is running. */
   readonly declared?: readonly Declaration[] | undefined;
 };

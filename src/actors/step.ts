@@ -13,6 +13,7 @@ import { bytesOfJson } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from './actor-types.ts';
+import { hideCredentials } from './error-fields.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isActiveIn, isLater } from './migration.ts';
 import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
@@ -290,7 +291,10 @@ function runMachine(
       row,
       event,
       ...(isIgnored && { isIgnored }),
-      emitted: emitted.length === 0 ? '[]' : `[${emitted.map(richText)}]`,
+      emitted:
+        emitted.length === 0
+          ? '[]'
+          : `[${emitted.map((one) => richText(types.codec.cleanErrors(one, last)))}]`,
       sent: buildMessages(instances, context),
       forCallbacks: both((live) => live.forCallbacks),
       live: stored?.needsRecovery ? last : undefined,
@@ -305,7 +309,9 @@ function runMachine(
     const text = `${formatName(name)} ${what}: ${describeError(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
     const isOwn = isReading || fault !== null || error instanceof Unstorable;
     const stack =
-      !isOwn && error instanceof Error && typeof error.stack === 'string' ? error.stack : undefined;
+      !isOwn && error instanceof Error && typeof error.stack === 'string'
+        ? hideCredentials(error.stack)
+        : undefined;
     const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
     return { ended, event, failure: { text, isUnreadable: isReading, stack } };
   } finally {
@@ -343,13 +349,11 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     return timer === undefined ? null : { event: timer.event, run: () => live.fire(timer) };
   }
   if (cause.type === 'invocation') {
-    const { from, to, event } = cause;
+    const { from, to } = cause;
     const source = live.findActor(from ?? undefined);
     if (source === undefined || !isRunning(source)) return null;
-    return {
-      event,
-      run: () => live.deliver(to, event),
-    };
+    const event = live.withOwnRefs(cause.event);
+    return { event, run: () => live.deliver(to, event) };
   }
   if (cause.type === 'message') return prepareMessage(live, cause.message);
   if (cause.type !== 'send') return null;

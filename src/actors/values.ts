@@ -1,7 +1,10 @@
 import { DevalueError, parse, stringify } from 'devalue';
 import type { Json } from '../../machines/json.ts';
 import { plainText } from '../client/values.ts';
+import { define, replaceObjects } from '../util/containers.ts';
 import { UsageError } from '../util/usage.ts';
+import { hideCredentials, isError, selectFields } from './error-fields.ts';
+import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
 
 /** This file serializes application values. It uses JSON when that is lossless, and the devalue library otherwise. */
 
@@ -12,14 +15,18 @@ type Fields = { [name: string]: unknown };
 
 /**
  * An entry of `meta.classes`, which registers a class for serialization. Given just a class, instances are stored as
- * their own properties. A class with hidden state, such as private fields, needs `encode` and `decode`.
+ * their own properties. A class with hidden state, such as private fields, needs `encode` and `decode`. The
+ * `Temporal` object of a polyfill registers all of its classes.
  *
  * @example
  * meta: { classes: { Point, Money: { class: Money, encode: (m) => m.cents, decode: (cents) => new Money(cents) } } }
  */
 export type StoredClass =
   | Class
-  | { readonly class: Class; encode(value: never): unknown; decode(data: never): object };
+  | { readonly class: Class; encode(value: never): unknown; decode(data: never): object }
+  | { readonly Instant: Class; readonly PlainDate: Class };
+
+type CustomClass = Extract<StoredClass, { class: Class }>;
 
 /** Converts between actor refs and their serializable addresses. */
 export type Refs = {
@@ -75,17 +82,22 @@ class Refused {
 
 /** Serializes and deserializes application values, including instances of the classes registered in `meta.classes`. */
 export class Codec {
-  readonly #byName = new Map<string, StoredClass>(Object.entries(ERRORS));
+  readonly #byName = new Map<string, Class | CustomClass>(Object.entries(ERRORS));
   readonly #names = new Map<object, string>(
     Object.entries(ERRORS).map(([name, one]) => [one.prototype, name]),
   );
+  readonly #temporal = new TemporalCodec();
+  /** The errors whose fields are being selected. A field can lead back to its error. */
+  readonly #selecting = new Set<object>();
 
   /**
    * Registers a class so that its instances can be stored.
    * @throws UsageError if `given` is not a class, the name is already in use, or the class has private fields but no
    * `encode`
    */
-  register(name: string, given: StoredClass): void {
+  register(name: string, entry: StoredClass): void {
+    if (this.#temporal.register(name, entry)) return;
+    const given = entry as Class | CustomClass;
     const one = classOf(given);
     const where = `meta.classes.${name}`;
     const form = 'write { class, encode, decode }, where encode returns the data and decode takes it';
@@ -108,13 +120,48 @@ export class Codec {
    * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
   encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
-    if (isJson(value)) return JSON.stringify(value);
+    return isJson(value) ? JSON.stringify(value) : this.store(value, pathOf, refs).text;
+  }
+
+  /**
+   * Like `encode`, but also returns the value as the next step will read it. Decoding the text at once ensures that no
+   * step stores what the same code cannot read.
+   */
+  store<T>(
+    value: T,
+    pathOf: (path: string) => string,
+    refs?: Refs,
+  ): { readonly text: string; readonly copy: T } {
+    const text = this.#stringify(value, pathOf, refs);
+    try {
+      return { text, copy: this.decode(text, refs) as T };
+    } catch (error) {
+      throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
+    }
+  }
+
+  canStore(value: unknown, refs?: Refs): boolean {
+    try {
+      this.store(value, String, refs);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Replaces the errors within a value by their stored form, which has no credentials. */
+  cleanErrors<T>(value: T, refs?: Refs): T {
+    return replaceObjects(value, (one) => (isError(one) ? this.store(one, String, refs).copy : one));
+  }
+
+  #stringify(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
     const objects = (reduce: (one: object) => unknown) => (one: unknown) =>
       typeof one === 'object' && one !== null && reduce(one);
     try {
       const text = stringify(value, {
         Ref: objects((one) => refs?.addressOf(one)),
-        Instance: objects((one) => this.#reduce(one)),
+        Instance: objects((one) => this.#reduce(one, refs)),
+        Temporal: objects((one) => this.#reduceTemporal(one)),
         Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
         Entries: objects((one) => isPlain(one) && Object.hasOwn(one, '__proto__') && Object.entries(one)),
         Refused: objects(checkContainer),
@@ -148,6 +195,7 @@ export class Codec {
     const value = parse(text.slice(RICH.length), {
       Ref: (address) => refs?.refOf(address),
       Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
+      Temporal: (stored) => this.#temporal.decode(stored),
       Buffer: ([base64]) => Buffer.from(base64, 'base64'),
       Entries: reviving(
         () => ({}),
@@ -161,29 +209,57 @@ export class Codec {
   }
 
   /** Returns the serializable fields of an error or an instance of a registered class, or null for any other object. */
-  #reduce(value: object): Fields | null {
+  #reduce(value: object, refs?: Refs): Fields | Refused | null {
     let prototype = Object.getPrototypeOf(value);
-    const isError = value instanceof Error;
     // Store an unregistered error class as its nearest registered base class. The error keeps its name and fields.
-    while (isError && !this.#names.has(prototype)) prototype = Object.getPrototypeOf(prototype);
+    while (isError(value) && !this.#names.has(prototype))
+      prototype = Object.getPrototypeOf(prototype) ?? Error.prototype;
     const $class = this.#names.get(prototype);
     if ($class === undefined) return null;
-    const given = this.#byName.get($class) as StoredClass;
+    const given = this.#byName.get($class) as Class | CustomClass;
     if (typeof given !== 'function') return { $class, $data: given.encode(value as never) };
-    const inherited = isError ? ['name', 'message', 'code'].filter((name) => name in value) : [];
-    const names = [...new Set([...Object.getOwnPropertyNames(value), ...inherited])];
-    const $hidden = names.filter((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
+    if (!isError(value) && Object.getOwnPropertySymbols(value).length > 0)
+      return new Refused(`this ${$class} has a symbol as a key; give it encode and decode in meta.classes`);
+    const names = Object.getOwnPropertyNames(value);
+    const own = isError(value)
+      ? this.#selectErrorFields(value, names, refs)
+      : names.map((name) => [name, (value as Fields)[name]] as const);
+    const $hidden = own
+      .map(([name]) => name)
+      .filter((name) => name in value && !Object.prototype.propertyIsEnumerable.call(value, name));
     // Escape field names that start with `$`, so that they cannot collide with `$class` and `$hidden`.
-    const fields = names.map((name) => [name.startsWith('$') ? `$${name}` : name, (value as Fields)[name]]);
+    // devalue refuses the name `__proto__`.
+    const fields = own.map(([name, field]) => [/^\$|^__proto__$/.test(name) ? `$${name}` : name, field]);
     return { $class, $hidden, ...Object.fromEntries(fields) };
+  }
+
+  #selectErrorFields(error: Error, own: readonly string[], refs?: Refs): ReturnType<typeof selectFields> {
+    if (this.#selecting.has(error)) return [];
+    const inherited = ['name', 'message', 'code', 'cause'].filter((name) => name in error);
+    this.#selecting.add(error);
+    const fields = selectFields(error, [...new Set([...own, ...inherited])], (one) =>
+      this.canStore(one, refs),
+    );
+    this.#selecting.delete(error);
+    return fields;
+  }
+
+  /** devalue would store any Temporal value, but can read it only through a global `Temporal`. */
+  #reduceTemporal(value: object): StoredTemporal | Refused | null {
+    const name = temporalNameOf(value);
+    if (name === null) return null;
+    const advice = 'write meta: { classes: { Temporal } }';
+    return (
+      this.#temporal.encode(name, value) ?? new Refused(`it is a Temporal.${name} of a polyfill; ${advice}`)
+    );
   }
 
   #create({ $class, $data }: Fields): object {
     const given = this.#byName.get(String($class));
     if (given === undefined) throw new Error(`it holds an instance of ${$class}, which meta.classes lacks`);
     if (typeof given !== 'function') return given.decode($data as never);
-    const isError = given === Error || given.prototype instanceof Error;
-    return isError ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
+    const isErrorClass = given === Error || given.prototype instanceof Error;
+    return isErrorClass ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
   }
 }
 
@@ -198,6 +274,7 @@ export function decodePlain(text: string): unknown {
     return parse(text.slice(RICH.length), {
       Ref: (address) => address,
       Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
+      Temporal: ([, text]) => text,
       Buffer: ([base64]) => base64,
       Entries: Object.fromEntries,
     });
@@ -208,16 +285,12 @@ export function decodePlain(text: string): unknown {
 
 function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
   for (const [stored, field] of Object.entries(fields)) {
-    const name = stored.startsWith('$$') ? stored.slice(1) : stored;
+    const name = stored.startsWith('$') ? stored.slice(1) : stored;
     define(instance, name, field, !($hidden as string[]).includes(name));
   }
 }
 
-function define(object: object, name: string, value: unknown, enumerable = true): void {
-  Object.defineProperty(object, name, { value, enumerable, writable: true, configurable: true });
-}
-
-function classOf(given: StoredClass): Class {
+function classOf(given: Class | CustomClass): Class {
   return typeof given === 'function' ? given : given?.class;
 }
 
@@ -278,12 +351,12 @@ export function isJson(value: unknown, seen: Set<object> = new Set()): value is 
   return true;
 }
 
-/** Returns a message for any thrown value, even one that is not an `Error`. */
+/** Returns a message for any thrown value, even one that is not an `Error`. Credentials in it are hidden. */
 export function describeError(error: unknown): string {
   try {
     const { message } = (error ?? {}) as { readonly message?: unknown };
-    if (typeof message === 'string') return message;
-    return typeof error === 'object' ? plainText(error) : String(error);
+    if (typeof message === 'string') return hideCredentials(message);
+    return hideCredentials(typeof error === 'object' ? plainText(error) : String(error));
   } catch {
     return 'a value that cannot be shown';
   }

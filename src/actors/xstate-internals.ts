@@ -60,6 +60,8 @@ export type SystemHost = {
   onMicrostep(actor: Actor, isTaken: boolean): void;
   /** Called when an actor has resolved the target of a `sendTo` action. */
   onSendTo(actor: Actor, to: unknown): void;
+  /** Replaces the refs within a value that come from other copies of the actor. */
+  withOwnRefs<T>(value: T): T;
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void;
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void;
   /** Cancels the actor's timer with the given id, or all of its timers if `id` is undefined. */
@@ -73,7 +75,11 @@ type System = {
   host?: SystemHost;
   scheduler: object;
   get(systemId: string): unknown;
+  inspect(observer: unknown): unknown;
+  getSnapshot(): unknown;
   getAll(): { readonly [systemId: string]: unknown };
+  /** XState's own `getAll`, which `redirectSystem` does not replace. */
+  getOwn: System['getAll'];
   _set(systemId: string, actor: Actor): void;
   _relay: SystemHost['relay'];
   _sendInspectionEvent(event: Inspected): void;
@@ -86,8 +92,11 @@ const WAITING: Snapshot = { status: 'active' };
 const BLANK = { getInitialSnapshot: () => WAITING } as unknown as AnyActorLogic;
 
 /** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
-export function createRoot(name: string, host: SystemHost): Actor {
-  const root = createActor(BLANK, { logger: (...parts) => host.log(...parts) }) as unknown as Actor;
+export function createRoot(name: string, systemId: string | undefined, host: SystemHost): Actor {
+  const root = createActor(BLANK, {
+    ...(systemId !== undefined && { systemId }),
+    logger: (...parts) => host.log(...parts),
+  }) as unknown as Actor;
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
@@ -95,6 +104,7 @@ export function createRoot(name: string, host: SystemHost): Actor {
   // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
   const replaced: Partial<System> = {
     host,
+    getOwn: system.getAll,
     get: (systemId) => get(systemId) ?? host.find(systemId),
     _relay: (source, target, event) => host.relay(source, target, event),
     _sendInspectionEvent({ type, actorRef, action, _transitions = [] }) {
@@ -117,12 +127,36 @@ export function createRoot(name: string, host: SystemHost): Actor {
   return root;
 }
 
-/** Redirects an actor's `system.get` to another actor system: the one that `other()` belongs to at lookup time. */
-export function redirectSystem({ system }: Actor, other: () => Actor): void {
-  system.get = (systemId) => {
-    const all = other().system.getAll();
-    return Object.hasOwn(all, systemId) ? all[systemId] : system.host?.find(systemId);
+/** Returns the actors that are registered in an actor's own system, by their `systemId`. */
+export function listRegistered({ system }: Actor): ReturnType<System['getAll']> {
+  return system.getOwn();
+}
+
+/**
+ * Adapts the system of an actor whose step has ended.
+ * @param listAll replaces `getAll`, and serves `get`
+ * @param refuse returns the stub for a method that cannot work outside a step
+ */
+export function redirectSystem(
+  { system }: Actor,
+  listAll: System['getAll'],
+  refuse: (method: string) => () => never,
+): void {
+  const replaced: Partial<System> = {
+    getAll: listAll,
+    get(systemId) {
+      const all = listAll();
+      return Object.hasOwn(all, systemId) ? all[systemId] : system.host?.find(systemId);
+    },
+    inspect: refuse('system.inspect'),
+    getSnapshot: refuse('system.getSnapshot'),
+    scheduler: {
+      schedule: refuse('system.scheduler.schedule'),
+      cancel: refuse('system.scheduler.cancel'),
+      cancelAll: refuse('system.scheduler.cancelAll'),
+    },
   };
+  Object.assign(system, replaced);
 }
 
 /** Creates a child actor. If `logic` is omitted, the child gets a placeholder logic. */
@@ -156,7 +190,7 @@ export function isRunning(actor: Actor): boolean {
 /** Returns a child's registered `systemId`, and whether it reports its snapshots to its parent. */
 export function linksOf(actor: Actor): { readonly systemId: string | undefined; readonly isSynced: boolean } {
   const { systemId, system } = actor;
-  const isRegistered = systemId !== undefined && system.getAll()[systemId] === actor;
+  const isRegistered = systemId !== undefined && system.getOwn()[systemId] === actor;
   return { systemId: isRegistered ? systemId : undefined, isSynced: actor._syncSnapshot === true };
 }
 
@@ -306,6 +340,27 @@ export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
   return Object.fromEntries(entries.map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
 }
 
+/**
+ * Returns the ids of a machine's active states in the order of their entry, if a load could not derive that. XState
+ * tries the `always` transitions of parallel regions in this order, and the first one wins a conflict.
+ */
+export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
+  const nodes = activeNodes(snapshot);
+  if (!nodes.some(({ always }) => always?.length)) return undefined;
+  const listLeaves = (all: readonly AnyStateNode[]) =>
+    all.filter(({ type }) => type === 'atomic' || type === 'final');
+  const derived = listLeaves(activeNodes(resolveValue(snapshot.machine as AnyStateMachine, snapshot.value)));
+  const isDerived = listLeaves(nodes).every((node, position) => node === derived[position]);
+  return isDerived ? undefined : nodes.map(({ id }) => id);
+}
+
+/** Returns the field of a snapshot that puts its states in the saved order. States that a deploy has added come last. */
+export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']): object {
+  if (order === undefined) return {};
+  const rankOf = ({ id }: AnyStateNode) => (order.includes(id) ? order.indexOf(id) : order.length);
+  return { _nodes: activeNodes(snapshot).toSorted((a, b) => rankOf(a) - rankOf(b)) };
+}
+
 /** The types of XState's internal events for resolving and rejecting a promise actor. */
 export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
@@ -359,7 +414,7 @@ export function startWork(actor: Actor, logic: AnyActorLogic): Work {
   const scope = actor._actorScope as never;
   logic.start?.(actor._snapshot, scope);
   return {
-    receive: (event) => void logic.transition(actor._snapshot, event, scope),
+    receive: (event) => void logic.transition(actor._snapshot, actor.system.host?.withOwnRefs(event), scope),
     stop() {
       const before = actor._snapshot;
       actor._snapshot = { ...before, status: 'stopped' };

@@ -8,7 +8,7 @@ import type {
   StateValueFrom,
   TagsFrom,
 } from 'xstate';
-import { revive } from './values.ts';
+import { revive, type Types } from './values.ts';
 
 /** A snapshot as nodes send it. */
 export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | 'status' | 'index'> & {
@@ -17,6 +17,7 @@ export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'conte
   readonly tags?: readonly string[];
   readonly meta?: object;
   readonly takes?: readonly string[];
+  readonly $types?: Types;
 };
 
 /** The state of an actor after an event. It has the names that snapshots of XState have. */
@@ -40,11 +41,13 @@ export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
   readonly takes: readonly EventFrom<M>['type'][];
 
   constructor(sent: SentSnapshot) {
+    // JSON shows a missing output as null, so nodes mark the output that is null.
+    const noOutput = sent.$types?.some(([kind]) => kind === 'null') ? null : undefined;
     const { value, context, status, output, emitted = [], index, tags, meta = {}, takes = [] } = revive(sent);
     this.value = value;
     this.context = context as ContextFrom<M>;
     this.status = status;
-    this.output = status === 'done' ? ((output ?? undefined) as OutputFrom<M> | undefined) : undefined;
+    this.output = status === 'done' ? ((output ?? noOutput) as OutputFrom<M> | undefined) : undefined;
     this.error = status === 'error' ? String(output) : undefined;
     this.emitted = emitted.map((event) => revive(event));
     this.index = index;

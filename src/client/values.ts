@@ -32,7 +32,7 @@ function kindOf(value: unknown, isItem: boolean): string | undefined {
 }
 
 /**
- * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields without the stack, and an
+ * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields and their cause, and an
  * object within itself null. The rest follows `JSON.stringify`.
  *
  * @param types gets the kinds of the changed values, with paths that begin with `root`
@@ -69,7 +69,7 @@ export function plainText(
       given instanceof Map || given instanceof Set
         ? [...given]
         : given instanceof Error
-          ? { ...given, name: given.name, message: given.message }
+          ? { ...given, name: given.name, message: given.message, cause: given.cause }
           : given;
     outer.push([given, written, name]);
     return written;

@@ -13,6 +13,7 @@ import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-calls.ts';
 import { parseIdempotencyKey, parseIndex } from './headers.ts';
 import type { HttpServer } from './http.ts';
+import { loadPolyfills } from './load-machines.ts';
 import { checkOptions, type NodeOptions } from './options.ts';
 import { serve } from './serving.ts';
 
@@ -153,6 +154,7 @@ export async function startNode<A extends Machines = Machines>(
 async function start(options: NodeOptions): Promise<EmbeddedNode> {
   const checked = checkOptions(options);
   const { actors = {} } = options;
+  await loadPolyfills(process.argv[1] ?? 'index.js');
   const types = new ActorTypes(
     Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
   );

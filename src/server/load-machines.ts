@@ -1,6 +1,8 @@
 import { createRequire } from 'node:module';
 import { basename, relative, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { MODULE_MACHINES } from '../actors/actor-types.ts';
+import { addPolyfill, POLYFILLS } from '../actors/temporal.ts';
 import { watchMachines } from '../actors/xstate-internals.ts';
 import { loadModule } from '../host/load-module.ts';
 import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
@@ -55,7 +57,21 @@ export async function loadWatching(file: string): Promise<Exports> {
   const exported = await loadModule(file).finally(() => watch?.stop());
   for (const machine of watch?.machines ?? [])
     Object.defineProperty(machine, MODULE_MACHINES, { value: watch?.machines });
+  await loadPolyfills(file);
   return exported;
+}
+
+/**
+ * Loads the Temporal polyfills that the application has installed, so that their values need no entry in `meta.classes`.
+ * @param file a module of the application, for a polyfill that Actorum's own folder does not reach
+ */
+export async function loadPolyfills(file: string): Promise<void> {
+  for (const name of POLYFILLS) {
+    const polyfill = await import(name)
+      .catch(() => import(pathToFileURL(createRequire(resolve(file)).resolve(name)).href))
+      .catch(() => null);
+    if (polyfill !== null) addPolyfill(name, polyfill.Temporal);
+  }
 }
 
 /**

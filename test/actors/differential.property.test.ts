@@ -149,7 +149,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
 }
 
 it.each([
-  ['newest', newest, 20],
+  ['newest', newest, 26],
   ['oldest', oldest as unknown as typeof newest, 6],
 ])(
   'a durable actor equals a stock actor of the %s supported XState',

@@ -1,7 +1,7 @@
 import type * as XState from 'xstate';
 import type { Tape } from '../runtime/accelerate/tape.ts';
 
-/** Random machines with children, timers, promises, callbacks, observables and values that are no JSON. */
+/** Random machines with children, timers, promises, callbacks, observables, refs in events and values that are no JSON. */
 
 export const EVENTS = ['A', 'B', 'C', 'D'] as const;
 
@@ -68,14 +68,17 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
   };
   const count = x.assign({ n: ({ context }: Any) => context.n + 1 });
   const note = x.assign({
-    log: ({ context, event }: Any) => [
+    log: ({ context, event, self }: Any) => [
       ...context.log.slice(-3),
       event.output ?? event.error ?? event.value ?? event.type,
+      ...(event.refs ?? []).map((ref: Any) => [self, ...context.refs].indexOf(ref)),
     ],
   });
   const toRef = (find: (args: Any) => unknown, options: object = {}) => {
     const sent = event();
-    return x.enqueueActions((args: Any) => find(args) && args.enqueue.sendTo(find(args), sent, options));
+    return x.enqueueActions(
+      (args: Any) => find(args) && args.enqueue.sendTo(find(args), { ...sent, refs: [args.self] }, options),
+    );
   };
   const delayed = () => ({
     delay: 10 * (1 + tape.below(4)),
@@ -132,6 +135,27 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
     ...(tape.chance(1, 5) ? { guard: ({ context }: Any) => context.n % 2 === 0 } : {}),
     actions: [count, note, ...actions()],
   });
+  /** Regions that become ready with different events. After the event D, their `always` transitions compete. */
+  const race = () => {
+    const region = (name: string) => ({
+      initial: tape.pick(['idle', 'ready']),
+      states: {
+        idle: { on: { [tape.pick(['A', 'B', 'C'])]: 'ready' } },
+        ready: {
+          always: {
+            guard: ({ context }: Any) => context.isGo,
+            target: `#m${depth}.${tape.pick(names)}`,
+            actions: x.assign({ isGo: false, value: name }),
+          },
+        },
+      },
+    });
+    return {
+      type: 'parallel',
+      on: { D: { actions: x.assign({ isGo: true }) } },
+      states: Object.fromEntries(['u', 'v', 'w'].map((name) => [name, region(name)])),
+    };
+  };
   let systemIds = depth;
   const state = (level: number, targets: readonly string[]): Any => {
     const invoke = tape.list(level === 0 ? 2 : 1, (i) => ({
@@ -154,6 +178,7 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
             },
           }
         : {};
+    if (level === 0 && tape.chance(1, 3)) return race();
     return {
       entry: [count, ...actions()],
       exit: actions(),
@@ -193,11 +218,13 @@ function workers(x: typeof XState, world: World) {
           signal.addEventListener('abort', close);
         }),
     ),
-    callback: x.fromCallback(({ input, sendBack, receive }: Any) => {
+    callback: x.fromCallback(({ input, self, sendBack, receive }: Any) => {
       const { got, close } = world.begin(input.label, (value, isError) =>
-        isError ? input.parent.send({ type: 'A', value }) : sendBack({ type: 'B', value }),
+        isError
+          ? input.parent.send({ type: 'A', value })
+          : sendBack({ type: 'B', value, refs: [self, input.parent] }),
       );
-      receive(({ type }: Any) => got.push(type));
+      receive(({ type, refs = [] }: Any) => got.push(`${type} ${refs.indexOf(input.parent)}`));
       return close;
     }),
     observable: x.fromObservable(({ input }: Any) => ({

@@ -21,7 +21,7 @@ export function marked<T extends object>(rich: T): T {
   const visit = (value: Json, path: readonly string[]): Json => {
     const plain = mapped(value, (inner, name) => visit(inner, [...path, name]));
     const kind = kinds.get(JSON.stringify(path));
-    return kind === undefined ? plain : { [`$${kind}`]: plain };
+    return kind === undefined || kind === 'null' ? plain : { [`$${kind}`]: plain };
   };
   return (kinds.size === 0 ? fields : visit(fields, [])) as T;
 }
