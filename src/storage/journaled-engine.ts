@@ -52,6 +52,8 @@ export class JournaledEngine implements Engine<Bytes> {
   #top = new Layer();
   /** The batches that are being moved to the inner engine. They are in the journal that is not in use. */
   #folding: Layer | null = null;
+  #topBytes = 0;
+  #foldingBytes = 0;
   /** The number of the last batch. */
   #number: number;
   #failure: DiskFailure | null = null;
@@ -112,6 +114,11 @@ export class JournaledEngine implements Engine<Bytes> {
     return readOnly(replay(files, inner).layer, inner);
   }
 
+  /** The size of the values that the inner engine has yet to take. */
+  get journaledBytes(): number {
+    return this.#topBytes + this.#foldingBytes;
+  }
+
   get(key: Key): Bytes | null {
     return this.#reads.get(key);
   }
@@ -139,6 +146,7 @@ export class JournaledEngine implements Engine<Bytes> {
     const appended = () => {
       this.#isAppending = false;
       this.#top.put(batch);
+      for (const [, value] of batch) this.#topBytes += value?.length ?? 0;
       this.#foldIfDue();
       done(null);
     };
@@ -183,7 +191,9 @@ export class JournaledEngine implements Engine<Bytes> {
     if (!isDue || this.#standby === null) return;
     const full = this.#journal;
     this.#folding = this.#top;
+    this.#foldingBytes = this.#topBytes;
     this.#top = new Layer();
+    this.#topBytes = 0;
     this.#journal = this.#standby;
     this.#journalBytes = 0;
     this.#standby = null;
@@ -193,6 +203,7 @@ export class JournaledEngine implements Engine<Bytes> {
     };
     const folded = () => {
       this.#folding = null;
+      this.#foldingBytes = 0;
       this.#prepare(full);
       flushed(null);
     };

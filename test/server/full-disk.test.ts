@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { adminCommand } from '../../src/cli/admin.ts';
+import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 
@@ -39,8 +40,8 @@ async function fill(url: string) {
     for (let count = 0; ; count += 1) {
       const path = `/kv/${client}-${count}`;
       const answer = await ask(url, 'PUT', path, VALUE);
-      if (answer.status !== 200) return answer;
-      written.push(path);
+      if (answer.status === 200) written.push(path);
+      else if (!answer.text.includes('try again')) return answer;
     }
   };
   const [refusal] = await Promise.all(Array.from({ length: 16 }, (_, client) => write(client)));
@@ -95,6 +96,22 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   }
 });
 
+it('a node starts on a full disk without its ballast, too', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  const url = cluster.url('n1');
+  const options = ['--listen', '127.0.0.1:0'];
+  await cluster.run('n1', ...options);
+  await ask(url, 'PUT', '/kv/a', VALUE);
+  await cluster.stop('n1');
+  rmSync(join(root, 'n1', 'ballast'));
+  expect(() => writeFileSync(join(root, 'other'), Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
+  await cluster.run('n1', ...options);
+  expect((await ask(url, 'GET', '/kv/a')).text).toBe(VALUE);
+  expect((await ask(url, 'PUT', '/kv/b', '1')).text).toContain('almost full');
+  expect((await ask(url, 'DELETE', '/kv/a')).status).toBe(200);
+});
+
 it('a node of the conflict store refuses writes before its disk is full', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);
   if (mountSmallDisk(cluster, 'n1') === null) skip('this user may not mount a file system');
@@ -104,4 +121,14 @@ it('a node of the conflict store refuses writes before its disk is full', async 
   expect(refusal?.text).toContain('the disk of n1 is almost full');
   await Promise.all(written.map((path) => ask(url, 'DELETE', path)));
   await expect.poll(async () => (await ask(url, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
+});
+
+// With its default options, lmdb also rejects a promise that no caller can catch. Vitest fails the run on that.
+it('a commit of LMDB that finds no space fails through its callback only', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan([]);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  const engine = await LmdbEngine.open(root);
+  const failure = await new Promise((done) => engine.commit([['a', Buffer.alloc(29 * MIB)]], done));
+  await engine.close();
+  expect(failure).toMatchObject({ kind: 'full' });
 });

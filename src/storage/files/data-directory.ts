@@ -81,8 +81,8 @@ export function holdDirectory(directory: string, makeRoom = () => {}): () => voi
     makeRoom();
     // Written in full before it gets its final name, because other processes must never read an incomplete lock file.
     const own = join(directory, `holder.${process.pid}.new`);
-    writeFileSync(own, JSON.stringify(ownMark()));
     try {
+      writeFileSync(own, JSON.stringify(ownMark()));
       return take(directory, own);
     } finally {
       rmSync(own, { force: true });

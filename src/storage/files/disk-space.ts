@@ -22,7 +22,9 @@ const RESERVE_BYTES = { min: 12 * MIB, max: 256 * MIB } as const;
 
 /** The ballast is half of the reserve, up to this size. */
 const MAX_BALLAST_BYTES = 32 * MIB;
-export const BALLAST_FILE = 'ballast';
+const BALLAST_FILE = 'ballast';
+/** The space for the lock and the addresses of a node. */
+export const SMALL_FILES_BYTES = MIB / 4;
 
 /**
  * Measures the space of a data directory, and decides when it counts as full. It also keeps a part of the reserve in a
@@ -32,20 +34,26 @@ export const BALLAST_FILE = 'ballast';
 export class DiskSpace {
   readonly #directory: string;
   #isFull = false;
+  /** The largest argument of `makeRoom` since the last call of `fillBallast`. */
+  #askedBytes = 0;
 
   constructor(directory: string) {
     this.#directory = directory;
   }
 
-  /** @param usedBytes the size of the pages of the database that hold data */
-  measure(usedBytes: number): DiskUse {
+  /**
+   * @param usedBytes the size of the pages of the database that hold data
+   * @param journaledBytes the size of the records that the database has yet to take from the journals
+   */
+  measure(usedBytes: number, journaledBytes = 0): DiskUse {
     const { totalBytes, availableBytes } = this.#fileSystem();
     const freeBytes = availableBytes + this.#sizeOf(BALLAST_FILE);
     const reserveBytes = reserveOf(totalBytes);
     const databaseBytes = this.#sizeOf('data.mdb');
     const reusableBytes = Math.max(0, databaseBytes - usedBytes);
     // Unused pages may be too scattered for large values. So they count only while some real space is left.
-    const spareBytes = freeBytes - reserveBytes + (freeBytes < reserveBytes / 4 ? 0 : reusableBytes);
+    const spareBytes =
+      freeBytes - reserveBytes - journaledBytes + (freeBytes < reserveBytes / 4 ? 0 : reusableBytes);
     // A full disk needs a margin to count as free again. Otherwise each truncation of the log would change the state.
     this.#isFull = spareBytes <= (this.#isFull ? reserveBytes / 4 : 0);
     return {
@@ -58,32 +66,37 @@ export class DiskSpace {
     };
   }
 
-  /** Brings the ballast to its full size, if the file system has space to spare. */
+  /** Brings the ballast towards its full size. It leaves the space that recent writes have asked for. */
   fillBallast(): void {
+    const leftBytes = Math.max(SMALL_FILES_BYTES, this.#askedBytes);
+    this.#askedBytes = 0;
     try {
       const { totalBytes, availableBytes } = this.#fileSystem();
       const fullBytes = Math.min(MAX_BALLAST_BYTES, Math.floor(reserveOf(totalBytes) / 2));
-      const missingBytes = fullBytes - this.#sizeOf(BALLAST_FILE);
-      if (missingBytes <= 0 || availableBytes < missingBytes + fullBytes / 2) return;
-      appendFileSync(join(this.#directory, BALLAST_FILE), Buffer.alloc(missingBytes), { mode: 0o600 });
+      const addedBytes = Math.min(fullBytes - this.#sizeOf(BALLAST_FILE), availableBytes - leftBytes);
+      if (addedBytes > 0)
+        appendFileSync(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
     } catch {
       // A quota, or another program, has left less space than it seemed. The next call tries again.
     }
   }
 
-  /** Gives up as much ballast as a write of this size needs. */
-  makeRoom(bytes: number): void {
-    const ballastBytes = this.#sizeOf(BALLAST_FILE);
-    if (ballastBytes === 0) return;
-    const missingBytes = bytes - this.#fileSystem().availableBytes;
-    if (missingBytes > 0)
-      truncateSync(join(this.#directory, BALLAST_FILE), Math.max(0, ballastBytes - missingBytes));
-  }
-
-  /** Makes room for the small files of a start, and for journals that a full disk has left short. */
-  makeRoomToStart(journalBytes: number): void {
-    const presentBytes = this.#sizeOf('journal.0') + this.#sizeOf('journal.1');
-    this.makeRoom(MIB + Math.max(0, 2 * journalBytes - presentBytes));
+  /**
+   * Gives up as much ballast as a write of this size needs.
+   * @returns whether the file system now has that space
+   */
+  makeRoom(bytes: number): boolean {
+    this.#askedBytes = Math.max(this.#askedBytes, bytes);
+    try {
+      const missingBytes = bytes - this.#fileSystem().availableBytes;
+      const ballastBytes = missingBytes > 0 ? this.#sizeOf(BALLAST_FILE) : 0;
+      if (ballastBytes > 0)
+        truncateSync(join(this.#directory, BALLAST_FILE), Math.max(0, ballastBytes - missingBytes));
+      return missingBytes <= ballastBytes;
+    } catch {
+      // The directory is gone, or its device has failed. The write reports that.
+      return false;
+    }
   }
 
   #fileSystem(): { readonly totalBytes: number; readonly availableBytes: number } {

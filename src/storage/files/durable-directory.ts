@@ -4,9 +4,9 @@ import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
 import { CheckedRecords } from '../records.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
-import { holdDirectory, keepPrivate } from './data-directory.ts';
-import { DiskSpace, type DiskUse } from './disk-space.ts';
-import { openJournal, PREPARED_BYTES, syncDirectory, viewJournal } from './journal-file.ts';
+import { holdDirectory, holderOf, keepPrivate } from './data-directory.ts';
+import { DiskSpace, type DiskUse, SMALL_FILES_BYTES } from './disk-space.ts';
+import { openJournal, syncDirectory, trimJournals, viewJournal } from './journal-file.ts';
 import { COPY_FOLDER, LmdbEngine } from './lmdb-engine.ts';
 
 /** The storage engine of a node's directory, which this process has locked. */
@@ -37,7 +37,9 @@ export async function openDirectory(
   accept?: (superblock: Superblock) => void,
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
-  const giveBack = holdDirectory(directory, () => space.makeRoomToStart(PREPARED_BYTES));
+  const giveBack = holdDirectory(directory, () => {
+    if (!space.makeRoom(SMALL_FILES_BYTES) && holderOf(directory) === null) trimJournals(directory);
+  });
   let database: LmdbEngine | undefined;
   try {
     rmSync(join(directory, COPY_FOLDER), { recursive: true, force: true });
@@ -49,17 +51,26 @@ export async function openDirectory(
       const { newest } = readSuperblocks(viewJournal(directory, database), new CheckedRecords(), () => true);
       if (newest !== null) accept(newest);
     }
-    const engine = await openJournal(directory, database);
+    const engine = await openJournal(directory, database, (bytes) => space.makeRoom(bytes));
     keepPrivate(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));
     const opened = database;
+    let copies = 0;
     return {
       engine,
-      measure: () => space.measure(opened.usedBytes),
-      fillBallast: () => space.fillBallast(),
+      measure: () => space.measure(opened.usedBytes, engine.journaledBytes),
+      fillBallast() {
+        // A copy of the database may need the space of the ballast for a long time.
+        if (copies === 0) space.fillBallast();
+      },
       flush: () => new Promise((flushed) => engine.flush(() => flushed())),
-      shrink: () => shrink(opened, space),
+      async shrink() {
+        copies += 1;
+        await shrink(opened, space).finally(() => {
+          copies -= 1;
+        });
+      },
       async close() {
         await engine.close();
         giveBack();

@@ -1,8 +1,20 @@
-import { close, closeSync, constants, fdatasync, fsync, open, openSync, readFileSync, write } from 'node:fs';
+import {
+  close,
+  closeSync,
+  constants,
+  fdatasync,
+  fsync,
+  open,
+  openSync,
+  readFileSync,
+  truncateSync,
+  write,
+} from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine } from '../engine.ts';
+import { PAGE_BYTES } from '../journal.ts';
 import { JournaledEngine, type JournalFiles } from '../journaled-engine.ts';
 import { CheckedRecords } from '../records.ts';
 import { checkFormat } from '../recovery.ts';
@@ -12,7 +24,7 @@ import { StorageError } from '../storage-error.ts';
  * The size of a new journal, which is filled with zeros. Overwriting existing bytes makes a sync faster than
  * extending the file.
  */
-export const PREPARED_BYTES = 4 * 1024 * 1024;
+const PREPARED_BYTES = 4 * 1024 * 1024;
 const ZEROS = new Uint8Array(512 * 1024);
 
 /**
@@ -28,18 +40,21 @@ const APPENDING = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC : 'r
 const WRITE_FAILS = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
+type MakeRoom = (bytes: number) => void;
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
 /**
  * Puts the journal of a directory in front of its database. Closing the result closes both.
+ * @param makeRoom called before a journal grows by so many bytes
  * @throws StorageError when a batch is damaged or missing, or a write fails
  */
 export async function openJournal(
   directory: string,
   inner: OpenEngine,
+  makeRoom?: MakeRoom,
 ): Promise<JournaledEngine & OpenEngine> {
-  const files = new DirectoryJournal(directory);
+  const files = new DirectoryJournal(directory, makeRoom);
   const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
     JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new CheckedRecords())),
   );
@@ -61,15 +76,28 @@ export function viewJournal(directory: string, inner: Engine<Uint8Array>): Engin
   return JournaledEngine.view(new DirectoryJournal(directory), inner);
 }
 
+/** Frees the space of the zeros at the end of both journals. No process may use the directory. */
+export function trimJournals(directory: string): void {
+  const files = new DirectoryJournal(directory);
+  for (const path of files.paths) {
+    const bytes = files.read(path);
+    if (bytes === null) continue;
+    const pages = Math.ceil((bytes.findLastIndex((byte) => byte !== 0) + 1) / PAGE_BYTES);
+    if (pages * PAGE_BYTES < bytes.length) truncateSync(path, pages * PAGE_BYTES);
+  }
+}
+
 /** The journal files in a data directory. */
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
   readonly foldBytes = (PREPARED_BYTES * 3) / 4;
   readonly #directory: string;
-  /** The files that take frames, each with the length of its used part in bytes. */
-  readonly #open = new Map<string, { readonly fd: number; end: number }>();
+  readonly #makeRoom: MakeRoom;
+  /** The files that take frames, each with the length of its used part and of its zeros, in bytes. */
+  readonly #open = new Map<string, { readonly fd: number; readonly preparedBytes: number; end: number }>();
 
-  constructor(directory: string) {
+  constructor(directory: string, makeRoom: MakeRoom = () => {}) {
+    this.#makeRoom = makeRoom;
     this.#directory = directory;
     this.paths = [join(directory, 'journal.0'), join(directory, 'journal.1')];
   }
@@ -92,8 +120,8 @@ class DirectoryJournal implements JournalFiles {
   clear(path: string, done: Done): void {
     this.#change(done, async () => {
       await this.close(path);
-      await prepare(path);
-      this.#open.set(path, { fd: await promisify(open)(path, APPENDING), end: 0 });
+      const preparedBytes = await prepare(path, this.#makeRoom);
+      this.#open.set(path, { fd: await promisify(open)(path, APPENDING), preparedBytes, end: 0 });
     });
   }
 
@@ -102,6 +130,7 @@ class DirectoryJournal implements JournalFiles {
     if (file === undefined) throw new Error(`${path} got a frame before it was cleared`);
     const { fd, end: start } = file;
     file.end += frame.length;
+    if (file.end > file.preparedBytes) this.#makeRoom(frame.length);
     const put = (from: number): void => {
       write(fd, frame, from, frame.length - from, start + from, (error, written) => {
         if (error !== null) return done(failureOf(path, error, isFull(error) ? 'full' : WRITE_FAILS));
@@ -133,12 +162,16 @@ class DirectoryJournal implements JournalFiles {
 /**
  * Creates a file and fills it with zeros. On a full device the file stays shorter, and grows with each frame until no
  * space is left.
+ * @returns the size of the file
  */
-async function prepare(path: string): Promise<void> {
+async function prepare(path: string, makeRoom: MakeRoom): Promise<number> {
   const fd = await promisify(open)(path, 'w');
+  makeRoom(PREPARED_BYTES);
+  let position = 0;
   try {
-    for (let position = 0; position < PREPARED_BYTES; position += ZEROS.length) {
+    while (position < PREPARED_BYTES) {
       const { bytesWritten } = await promisify(write)(fd, ZEROS, 0, ZEROS.length, position);
+      position += bytesWritten;
       if (bytesWritten < ZEROS.length) break;
     }
   } catch (error) {
@@ -146,6 +179,7 @@ async function prepare(path: string): Promise<void> {
   }
   await promisify(fdatasync)(fd);
   await promisify(close)(fd);
+  return position;
 }
 
 /** Syncs a directory. Without this, a new file may have lost its name after a crash. */

@@ -124,11 +124,17 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
     this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, notify });
-    this.#gate = new GrowthGate(() => (this.failure === null ? this.#health.fullestDisk() : null));
+    this.#gate = new GrowthGate({
+      timers,
+      fullestDisk: () => (this.failure === null ? this.#health.fullestDisk() : null),
+      snapshots: () => this.replica.raft.snapshot.context.snapshots,
+    });
     this.#founding = new Founding(this.replica, this.#health, isManualInit);
     this.#compactor = space && disk && new Compactor(this.replica, space, disk);
     listen(streams.applied, ({ entries }) => {
-      this.#health.countApplied(entries.reduce((sum, { bytes }) => sum + bytes, 0));
+      const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
+      this.#health.countApplied(bytes);
+      this.#gate.countApplied(bytes);
       const index = this.replica.state.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
@@ -240,6 +246,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     }
     this.#compactor?.stop();
     this.stop();
+    this.#gate.advance();
     this.#timers.clearAll();
     this.#streams.complete();
   }
