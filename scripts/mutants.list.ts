@@ -131,8 +131,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a subscription that reconnects misses a change',
     file: 'src/client/stream.ts',
-    search: "'last-event-id': String(index)",
-    replace: "'last-event-id': String(index + 1)",
+    search: "'last-event-id': cursor",
+    replace: "'last-event-id': String(Number(cursor) + 1)",
     test: 'test/client/watch.test.ts',
     title: 'hide no change and repeat none',
   },
