@@ -101,9 +101,7 @@ export function Steps(props: StepsProps) {
                 <span>
                   <b>{eventText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
                 </span>
-                <span>
-                  {step.status === 'error' ? 'failed' : statesText(step.value).replace(/^./, '→ $&')}
-                </span>
+                <span>{outcomeText(step)}</span>
                 <i>{[...new Set(step.changes.map(({ path }) => path[0]))].join(', ')}</i>
               </button>
               {at === place ? <Changes step={step} /> : null}
@@ -115,9 +113,14 @@ export function Steps(props: StepsProps) {
   );
 }
 
+function outcomeText({ status, ignored, value }: Step): string {
+  if (status === 'error') return 'failed';
+  return ignored ? 'ignored' : statesText(value).replace(/^./, '→ $&');
+}
+
 /** Where the event of a step came from, unless a client has sent it. */
-function sourceText({ cause, from, ignored, event }: Step): string {
-  if (cause === 'message') return ignored ? `from ${from}, ignored` : `from ${from}`;
+function sourceText({ cause, from, event }: Step): string {
+  if (cause === 'message') return `from ${from}`;
   if (cause === 'fire') return 'fired early';
   if (cause === 'invocation')
     return /^xstate\.\w+\.actor\.(?!\d+\.)(.*)$/s.exec(event.type)?.[1] ?? 'invocation';
