@@ -1342,7 +1342,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'return this.#reader?.leaseHolds === true;',
     replace: 'return this.#reader !== null;',
     test: 'test/stores/postgres/promotion.test.ts',
-    title: '',
+    title: 'after a pause',
   },
   {
     name: 'cancelled wait for the standby counts as a commit',

@@ -1,6 +1,7 @@
+import pg from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { underLease } from '../../../src/stores/postgres/database.ts';
-import { hasPostgres, PostgresServer } from '../../support/postgres.ts';
+import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
 import { connected, PATIENT, worker, write } from './workers.ts';
 
 const STREAM = { headers: { accept: 'text/event-stream' } };
@@ -72,4 +73,16 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
     underLease(connected(url, 'actorum').read, session)('select name from $schema.actor_rows');
   expect(await readFrom(standby)).toEqual([{ name: 'register/a' }]);
   await expect(readFrom(primary)).rejects.toThrow('no lease on that server');
+});
+
+it.runIf(hasPostgres)('reads nothing after a pause that is longer than its lease', async () => {
+  const { store, storeSchema } = await newSchema();
+  const node = await worker({ store, storeSchema, leaseMs: 1200 });
+  // The lock stands for a missing standby: no renewal ends, and reads still do.
+  const blocker = new pg.Client(store);
+  await blocker.connect();
+  onTestFinished(() => blocker.end());
+  await blocker.query(`begin; lock ${storeSchema}.sessions in share mode`);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1250);
+  expect((await fetch(`${node.url}/actors/register/a`)).status).toBe(503);
 });
