@@ -10,7 +10,7 @@ const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
 
 /** These files take longest. At the end of a run, they would leave a core idle. */
 const LONGEST =
-  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|actor-run|actors|dev|kill|seeds|imports|served-conflict-store|user-code|sim-jobs|lost-directory)\.test\.ts$/;
+  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|actor-run|actors|dev|kill|seeds|imports|served-conflict-store|hostile-actors|sim-jobs|lost-directory)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -7,18 +7,22 @@ import { parseArgs, promisify } from 'node:util';
 import { formatNumber } from '../src/util/format.ts';
 import { BUNDLE } from '../test/end-to-end/node-process.ts';
 import { leaderOf, ServedCluster } from '../test/server/served-cluster.ts';
+import { HOSTILE_EVENTS } from '../test/support/hostile.ts';
+import { measureMemory } from '../test/support/memory.ts';
 import { Shop } from './soak/shop.ts';
 
 const HELP = `Usage: npm run soak:actors -- [--minutes 20] [--rate 100]
 
 Three real nodes take --rate orders a second, and charge them at a local payment service. The first half of the time
-has kills, deploys, a rollback, full disks and a restore into a new cluster. The second half has no faults, because a
-restart would hide a leak. Run "npm run build" first. Memory and full disks need Linux, with prlimit.
+has kills, deploys, a rollback, full disks and a restore into a new cluster. Then a hostile actor type loops, blocks,
+exits and fills the heap, which must cause no election. The rest has no faults, because a restart would hide a leak.
+Run "npm run build" first. Memory and full disks need Linux, with prlimit.
 
 Exit status: 0 all checks hold, 1 one does not, 2 wrong usage.`;
 
 const IDS = ['n1', 'n2', 'n3'];
 const MACHINES = join(import.meta.dirname, 'soak/machines.ts');
+const HOSTILE = join(import.meta.dirname, '../test/support/hostile.ts');
 /** Customers go away while the orders of so many seconds are open. Their retries would overload this process. */
 const BACKLOG_S = 8;
 /** Caches and the log need some minutes to fill. */
@@ -53,6 +57,8 @@ const run = promisify(execFile);
 const actorum = (...args: string[]) => run(process.execPath, [BUNDLE, ...args]);
 const shop = new Shop();
 process.env.SOAK_PAYMENTS = await shop.open();
+// A smaller heap is full sooner.
+process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=512`;
 let version = 1;
 let nodes = await ServedCluster.plan(IDS);
 /** What has happened since the last row of the table. */
@@ -65,7 +71,7 @@ async function until(what: string, holds: () => boolean | Promise<boolean>): Pro
 
 async function start(ids: readonly string[]): Promise<void> {
   process.env.SOAK_VERSION = String(version);
-  for (const id of ids) nodes.run(id, '--actors', MACHINES);
+  for (const id of ids) nodes.run(id, '--actors', MACHINES, '--actors', HOSTILE);
   await Promise.all(ids.map((id) => nodes.ready(id)));
 }
 
@@ -77,7 +83,16 @@ async function kill(ids: readonly string[]): Promise<void> {
 async function deploy(next: number): Promise<void> {
   if (next > version) {
     process.env.SOAK_VERSION = String(next);
-    await actorum('actors', 'check-upgrade', MACHINES, '--via', nodes.url('n1'), '--timeout-s', '60');
+    await actorum(
+      'actors',
+      'check-upgrade',
+      MACHINES,
+      HOSTILE,
+      '--via',
+      nodes.url('n1'),
+      '--timeout-s',
+      '60',
+    );
   }
   version = next;
   for (const id of IDS) {
@@ -121,6 +136,31 @@ const FAULTS: readonly (readonly [name: string, inject: () => Promise<void>])[] 
   ['kill all', () => kill(IDS)],
 ];
 
+/**
+ * Lets an actor commit each offence, in random order, and waits until it is suspended.
+ * @returns how many elections there were meanwhile
+ */
+async function offend(): Promise<number> {
+  const read = async (path: string, init?: RequestInit) => (await fetch(nodes.url('n1') + path, init)).text();
+  const readTerm = async () => Number(/^actorum_term (\d+)/m.exec(await read('/metrics'))?.[1]);
+  await leaderOf(nodes.urls);
+  const term = await readTerm();
+  const shuffled = HOSTILE_EVENTS.map((type) => ({ type, place: Math.random() })).sort(
+    (a, b) => a.place - b.place,
+  );
+  for (const { type } of shuffled) {
+    const path = `/actors/hostile/${type}`;
+    await setTimeout(3000 * Math.random());
+    notes.push(type);
+    await until(`the actor that commits ${type} is suspended`, async () => {
+      const { value = 'idle', status } = JSON.parse(await read(path));
+      if (value === 'idle') await read(path, { method: 'POST', body: JSON.stringify({ type }) });
+      return status === 'error';
+    });
+  }
+  return (await readTerm()) - term;
+}
+
 /** The largest of the nodes, in MB; 0 where it cannot be read. */
 function largest(bytesOf: (id: string) => number): number {
   const sizes = IDS.map((id) => {
@@ -135,10 +175,7 @@ function largest(bytesOf: (id: string) => number): number {
 }
 
 function sample() {
-  const memory = largest(
-    (id) =>
-      1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${nodes.pid(id)}/status`, 'utf8'))?.[1]),
-  );
+  const memory = largest((id) => measureMemory(nodes.pid(id), 'RssAnon'));
   const disk = largest((id) => {
     const directory = join(nodes.directory, id);
     const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
@@ -191,6 +228,7 @@ async function soak(): Promise<boolean> {
       await inject();
     }
   } while (Date.now() + FAULTS.length * 25_000 < beganMs + halfMs && shop.violations.length === 0);
+  const elections = await offend();
   notes.push('no more faults');
   const quietMs = Date.now();
   while (Date.now() < beganMs + 2 * halfMs && shop.violations.length === 0) await setTimeout(1000);
@@ -210,6 +248,7 @@ async function soak(): Promise<boolean> {
   );
   const ledger = await shop.ledger();
   const checks: [holds: boolean | null, text: string][] = [
+    [elections === 0, `${HOSTILE_EVENTS.length} offences of an actor have caused ${elections} elections`],
     [
       ledger.events === counts.acknowledged,
       `${counts.acknowledged} events were acknowledged, and the ledger has ${ledger.events}`,

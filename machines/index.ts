@@ -4,6 +4,7 @@
  */
 
 import { durableActorMachine } from './durable/durable-actor.machine.ts';
+import { executorMachine } from './durable/executor.machine.ts';
 import { ownershipMachine } from './durable/ownership.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
@@ -209,6 +210,15 @@ export const catalogue = [
     purpose: "One actor of a user's machine: which causes run its code, and what a failed step leads to.",
     sources: [
       'Budhiraja et al. 1993, The Primary-Backup Approach: one server executes, the others copy its results',
+    ],
+  },
+  {
+    name: 'executor',
+    machine: executorMachine,
+    title: 'Executor',
+    purpose: "The process that runs the user's code: when its node restarts it, and which actor is blamed.",
+    sources: [
+      'Armstrong 2003, Making reliable distributed systems in the presence of software errors 5.2: supervisors restart their workers',
     ],
   },
   {

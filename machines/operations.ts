@@ -325,6 +325,8 @@ export type Outcome =
       readonly type: 'error';
       readonly code: number;
       readonly text: string;
+      /** The actor gets requests faster than it takes them. */
+      readonly isBusy?: true;
       /** The state of an actor that did not take an event, and what it takes. */
       readonly refusal?: { readonly value: Json; readonly takes: readonly string[] };
     };

@@ -54,7 +54,9 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 /** The sources of the modules in dist/, by their names. Each export of package.json is one. */
 const modules = {
   'check-worker': 'src/testing/model-check/worker.ts',
+  executor: 'src/server/executor/main.ts',
   'sim-worker': 'src/cli/sim-worker.ts',
+  watchdog: 'src/actors/executor/watchdog.ts',
 };
 for (const { types, default: file } of Object.values(exports)) {
   if (types !== undefined)

@@ -1,12 +1,14 @@
 // For npm run bench:actors: fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createWriteStream, existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { createWriteStream, existsSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
 import { formatBackup } from '../../src/server/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
+import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
 import { Connection } from '../peers/sockets.ts';
 import { progress } from '../script.ts';
@@ -67,7 +69,7 @@ export async function measureSize(
   }
   async function idleMb(): Promise<number> {
     await sleep(IDLE_MS);
-    return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${node?.pid}/status`, 'utf8'))?.[1]) * 1024e-6;
+    return measureMemory(node?.pid, 'RssAnon') / 1e6;
   }
 
   try {

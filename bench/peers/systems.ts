@@ -1,10 +1,12 @@
 // The servers of npm run bench:peers, all with their default settings. It reads /proc, so it needs Linux.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { measureMemory } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
 import { bundleOf, NODE_FLAGS } from '../bundle.ts';
@@ -120,10 +122,9 @@ export class System {
 
   /** The memory of all servers but the database. The anonymous part is RSS without mapped files. */
   memory(): { readonly rssMb: number; readonly anonymousMb: number } {
-    const statuses = this.#pids().map((pid) => readFileSync(`/proc/${pid}/status`, 'utf8'));
-    const mb = (field: RegExp) =>
-      statuses.reduce((sum, text) => sum + Number(field.exec(text)?.[1]), 0) * 1024e-6;
-    return { rssMb: mb(/VmRSS:\s*(\d+)/), anonymousMb: mb(/RssAnon:\s*(\d+)/) };
+    const mb = (field: 'RssAnon' | 'VmRSS') =>
+      this.#pids().reduce((sum, pid) => sum + measureMemory(pid, field), 0) / 1e6;
+    return { rssMb: mb('VmRSS'), anonymousMb: mb('RssAnon') };
   }
 
   /** The space that the data of the Raft nodes takes. */

@@ -40,7 +40,8 @@ export type OwnershipEvent =
   | { readonly type: 'tick' }
   | { readonly type: 'joined' }
   | { readonly type: 'join.failed' }
-  | ({ readonly type: 'renewed' } & Renewal)
+  /** `awaitsPromises`: promises still run in the partitions above the share, and may finish first. */
+  | ({ readonly type: 'renewed'; readonly awaitsPromises?: boolean } & Renewal)
   /** `claims` are all that the session has now. */
   | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
   /** All steps in the surplus are committed. */
@@ -116,7 +117,10 @@ export const ownershipMachine = setup({
       ({ held }, renewal) =>
         renewal.owned.length > held.length || (renewal.free > 0 && held.length < shareOf(renewal)),
     ),
-    hasSurplus: guard('renewed', ({ held }, renewal) => held.length > shareOf(renewal)),
+    mayRelease: guard(
+      'renewed',
+      ({ held }, renewal) => held.length > shareOf(renewal) && !renewal.awaitsPromises,
+    ),
   },
 }).createMachine({
   id: 'ownership',
@@ -151,7 +155,7 @@ export const ownershipMachine = setup({
             renewed: [
               { guard: 'lacksHeld', target: '#ownership.outside', actions: ['abandon', 'forgetAll'] },
               { guard: 'mayAcquire', target: 'acquiring', actions: 'acquire' },
-              { guard: 'hasSurplus', target: 'draining', actions: 'chooseSurplus' },
+              { guard: 'mayRelease', target: 'draining', actions: 'chooseSurplus' },
               { target: 'serving' },
             ],
           },

@@ -171,7 +171,13 @@ export type ForwardRequest = Header & {
 };
 
 /** A request that changes a durable actor. All its copies have the same origin and number, in every term. */
-export type OwnerRequest = { readonly origin: Origin; readonly number: number; readonly op: ActorOperation };
+export type OwnerRequest = {
+  readonly origin: Origin;
+  readonly number: number;
+  readonly op: ActorOperation;
+  /** How long the request had waited at its origin when it was forwarded, in whole milliseconds. */
+  readonly ageMs: number;
+};
 
 /**
  * An operator's request for the leader of `term`. It is sent only once, so a refusal is final. A change of members

@@ -66,7 +66,8 @@ export function requestMessages(
       else if (isForOwner(op)) {
         const message = messages.at(-1) as (typeof messages)[number];
         message.actors ??= [];
-        message.actors.push({ origin: own, number, op });
+        const ageMs = Math.floor((batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs);
+        message.actors.push({ origin: own, number, op, ageMs });
       } else if (isLarge(request)) reads.push({ origin, number, op, bytes });
       else reads.push({ origin, number, op });
     }

@@ -11,19 +11,16 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { Subject } from 'rxjs';
 import { headOf } from '../../machines/durable/changes.ts';
-import type { ActorOperation } from '../../machines/operations.ts';
-import { monotonicMs } from '../host/clock.ts';
+import type { ActorOperation, ClientOutcome } from '../../machines/operations.ts';
 import { stateText } from '../runtime/plain-data.ts';
-import type { Answer } from './actor-service.ts';
-import type { AttemptOutcome, Monitor } from './ports.ts';
-import { splitName } from './record.ts';
+import { type Invocation, splitName } from './record.ts';
+import type { Cause, StepResult } from './step.ts';
 import { describeError } from './values.ts';
 
 /** A single observation of actor activity, used to update the metrics. */
 export type Measurement =
-  | { readonly kind: 'step' | 'timer'; readonly type: string; readonly ms: number }
+  | { readonly kind: 'step' | 'timer'; readonly actor: string; readonly ms: number }
   | {
       readonly kind: 'attempt';
       readonly source: string;
@@ -32,21 +29,33 @@ export type Measurement =
     }
   | { readonly kind: 'retry'; readonly source: string };
 
-/** Collects metrics and traces for actors. Spans are created only if an OpenTelemetry SDK is registered. */
-export class ActorMonitor implements Monitor {
-  readonly measurements = new Subject<Measurement>();
-  /** The step currently running. It is stored here so that `interrupted` can end its span if the sandbox aborts it. */
-  #step: { readonly type: string; readonly beganMs: number; readonly span: Span | undefined } | null = null;
+/**
+ * The outcome of one attempt to run an invocation. `stopped` means that it was cancelled, because the actor left the
+ * invoking state or this process no longer owns the actor.
+ */
+export type AttemptOutcome = 'resolved' | 'rejected' | 'timeout' | 'stopped';
 
-  readonly step: Monitor['step'] = (name, cause, run) => {
-    // Do not measure recovery steps. After a failover, every actor with unfinished work gets one such step, and few of
-    // these steps run the machine. The same holds for the migration pass.
-    if (cause.type === 'recover' || 'onlyToStart' in cause) return run(undefined);
+export type TracedAttempt = {
+  readonly traceparent: string | undefined;
+  /** Runs user code with this attempt's span as the active span. */
+  run(call: () => void): void;
+  end(outcome: AttemptOutcome, error: unknown): void;
+};
+
+/** Traces steps and invocations in the executor. Spans are created only if an OpenTelemetry SDK is registered there. */
+export class ActorTracer {
+  /** The span of the running step. It is stored here so that `interrupted` can end it. */
+  #span: Span | undefined;
+
+  /** @param run executes the step. It receives the step's trace context (W3C Trace Context), if tracing is enabled */
+  step(name: string, cause: Cause, run: (traceparent?: string) => StepResult): StepResult {
+    // After a failover or a deploy, many actors get a step that only looks at them.
+    if (cause.type === 'recover' || 'onlyToStart' in cause || tracer() === undefined) return run();
     const [type, id] = splitName(name);
-    const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent));
-    this.#step = { type, beganMs: monotonicMs(), span };
-    const result = span === undefined ? run(undefined) : within(span, () => run(formatTraceparent(span)));
-    if (span?.isRecording()) {
+    const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent)) as Span;
+    this.#span = span;
+    const result = within(span, () => run(formatTraceparent(span)));
+    if (span.isRecording()) {
       const { row, event, refusal } = result;
       span.setAttributes({
         ...buildAttributes(type, id),
@@ -58,47 +67,39 @@ export class ActorMonitor implements Monitor {
     }
     this.#endStep(result.failure?.text);
     return result;
-  };
+  }
 
   interrupted(): void {
     this.#endStep('the step was interrupted at its deadline');
   }
 
-  timer(name: string, lagMs: number): void {
-    this.measurements.next({ kind: 'timer', type: splitName(name)[0], ms: Math.max(0, lagMs) });
-  }
-
-  readonly attempt: Monitor['attempt'] = (name, key, source, { attempts, traceparent }) => {
-    const beganMs = monotonicMs();
-    const span = startSpan(`invoke ${source.name}`, parseTraceparent(traceparent));
-    span?.setAttributes({
+  /** Starts the span of one attempt of an invocation. */
+  attempt(
+    name: string,
+    key: string,
+    source: string,
+    { attempts, traceparent }: Invocation,
+  ): TracedAttempt | undefined {
+    const span = startSpan(`invoke ${source}`, parseTraceparent(traceparent));
+    if (span === undefined) return undefined;
+    span.setAttributes({
       ...buildAttributes(...splitName(name)),
       'actorum.invocation.key': key,
       'actorum.invocation.attempt': attempts,
     });
     return {
-      traceparent: span && formatTraceparent(span),
-      run: (call) => (span === undefined ? call() : within(span, call)),
-      end: (outcome, error) => {
-        const ms = monotonicMs() - beganMs;
-        if (source.isPromise) this.measurements.next({ kind: 'attempt', source: source.name, outcome, ms });
-        span?.setAttribute('actorum.invocation.outcome', outcome);
-        if (span !== undefined)
-          end(span, outcome === 'rejected' || outcome === 'timeout' ? describeError(error) : undefined);
+      traceparent: formatTraceparent(span),
+      run: (call) => within(span, call),
+      end(outcome, error) {
+        span.setAttribute('actorum.invocation.outcome', outcome);
+        end(span, outcome === 'rejected' || outcome === 'timeout' ? describeError(error) : undefined);
       },
     };
-  };
-
-  retry(source: string): void {
-    this.measurements.next({ kind: 'retry', source });
   }
 
   #endStep(failure: string | undefined): void {
-    if (this.#step === null) return;
-    const { type, beganMs, span } = this.#step;
-    this.#step = null;
-    this.measurements.next({ kind: 'step', type, ms: monotonicMs() - beganMs });
-    if (span !== undefined) end(span, failure);
+    if (this.#span !== undefined) end(this.#span, failure);
+    this.#span = undefined;
   }
 }
 
@@ -107,7 +108,7 @@ export class ActorMonitor implements Monitor {
  * has no OpenTelemetry SDK.
  * @param headers the HTTP request headers, or null for a direct call to an embedded node
  */
-export function traceRequest(
+export function traceRequest<Answer extends { readonly outcome: ClientOutcome }>(
   op: ActorOperation,
   headers: { readonly [name: string]: unknown } | null,
   request: (op: ActorOperation) => Promise<Answer>,

@@ -3,6 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
 import type { ActorTypes } from './actor-types.ts';
+import type { Executor } from './executor/executor.ts';
 import { isActiveIn } from './migration.ts';
 
 /**
@@ -14,6 +15,8 @@ import { isActiveIn } from './migration.ts';
  */
 export type ActorService = {
   readonly types: ActorTypes;
+  /** Runs the schemas of the machines. */
+  readonly executor: Executor;
   /** Reports whether an actor type that this node does not know is available on another node. */
   hasElsewhere?(type: string): Promise<boolean>;
   /** @see OwnerHost.hasOtherCode */

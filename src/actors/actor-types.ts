@@ -91,6 +91,8 @@ type Named = {
   readonly machine: AnyStateMachine;
   readonly authorize?: unknown;
   readonly file?: string;
+  /** For a machine without code: the settings that the executor has derived from the real one. */
+  readonly outlined?: Partial<ActorType>;
 };
 
 /**
@@ -118,8 +120,8 @@ export class ActorTypes {
    * A hash of all that decides how a stored actor is loaded: the versions, states, declarations and names of all
    * machines. An actor that was stored under the same fingerprint needs no migration and no matching.
    */
-  readonly fingerprint: number;
-  readonly #types = new Map<string, ActorType>();
+  fingerprint: number;
+  #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
   /**
@@ -134,7 +136,8 @@ export class ActorTypes {
     for (const name of new Set(machines.map((one) => one.name))) {
       const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
       const type = buildType(name, versions);
-      this.#types.set(name, { ...type, ...environment.deploy(type) });
+      const { outlined } = machines.find((one) => one.name === name) ?? {};
+      this.#types.set(name, { ...type, ...environment.deploy(type), ...outlined });
     }
     for (const { machine } of machines) {
       for (const part of listMachines(machine)) {
@@ -145,6 +148,12 @@ export class ActorTypes {
       }
     }
     this.fingerprint = hash(0, JSON.stringify(this.#listKnownMachines().map((one) => this.#describe(one))));
+  }
+
+  /** Takes the machines of another registry. A restarted executor may have loaded files that have changed. */
+  replace(other: ActorTypes): void {
+    this.#types = other.#types;
+    this.fingerprint = other.fingerprint;
   }
 
   get all(): readonly ActorType[] {

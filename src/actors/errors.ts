@@ -73,11 +73,13 @@ export function operationFailed({
   code,
   text,
   refusal,
+  isBusy,
 }: {
   readonly code: number;
   readonly text: string;
   readonly refusal?: object;
+  readonly isBusy?: true;
 }): HttpError {
-  if (code === ERROR.temporarilyUnavailable) return unavailable(text);
+  if (code === ERROR.temporarilyUnavailable) return unavailable(text, isBusy ? 429 : 503);
   return new HttpError(STATUS[code] ?? (isDefinite(code) ? 409 : 504), code, text, {}, refusal);
 }

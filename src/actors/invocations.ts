@@ -1,37 +1,25 @@
-import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { DueQueue } from '../util/due-queue.ts';
 import { hash } from '../util/hash.ts';
-import type { ActorType } from './actor-types.ts';
-import { CommittedRefs } from './committed-refs.ts';
-import type { InvocationResult } from './environment.ts';
-import { LiveActor, type StepContext } from './live-actor.ts';
-import { load } from './persistence.ts';
-import {
-  type AttemptOutcome,
-  type Backlog,
-  MAX_STALLS,
-  type MonitoredAttempt,
-  type OwnerHost,
-} from './ports.ts';
-import { type ChildRecord, type Invocation, listInvocations, splitName } from './record.ts';
+import type { AttemptOutcome } from './actor-monitor.ts';
+import { CulpritSearch, type SearchStep } from './culprit-search.ts';
+import type { Loss } from './executor/executor.ts';
+import type { ActorReport, StepReport } from './executor/protocol.ts';
+import type { Backlog, OwnerHost } from './ports.ts';
+import { type ChildRecord, type Invocation, listInvocations } from './record.ts';
 import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from './sources.ts';
-import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
-import { describeError } from './values.ts';
-import * as xstate from './xstate-internals.ts';
+import { type Edit, formatName } from './step.ts';
 
 type InvocationsHost = OwnerHost & {
   epochOf(name: string): string;
   holds(name: string): boolean;
-  context(name: string): StepContext;
-  submit(name: string, cause: Cause | Edit): void;
+  submit(name: string, cause: Edit | { readonly type: 'recover' }): void;
 };
 
 /** An actor that has unfinished invocations as of its latest commit. */
 type InvokingActor = {
   readonly name: string;
   readonly open: Map<string, OpenInvocation>;
-  readonly refs: CommittedRefs;
 };
 type OpenInvocation = {
   readonly actor: InvokingActor;
@@ -48,8 +36,8 @@ type OpenInvocation = {
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
   attempt: Attempt | null;
-  /** Events sent to a callback actor before it started. They are delivered once it starts. */
-  readonly early: AnyEventObject[];
+  /** An earlier owner has started it, too. */
+  readonly isInherited: boolean;
   /**
    * The number of `PROBATION.capacity` units that this invocation holds. It is nonzero only while the invocation is
    * suspected of crashing the process.
@@ -57,31 +45,17 @@ type OpenInvocation = {
   weight: number;
 };
 /** A single run of an invocation. Each retry or restart is a new attempt. */
-type Attempt = {
-  work?: xstate.Work;
-  /** How the attempt ended. Undefined until it has a result. */
-  outcome?: AttemptOutcome;
-  error?: unknown;
-  readonly monitored: MonitoredAttempt | undefined;
-};
-/** A queued call into user code, to be run in the sandbox. */
-type Task = {
-  readonly open: OpenInvocation;
-  readonly attempt: Attempt | null;
-  run(): void;
-  isEnd?: true;
-  stalls?: number;
-};
+type Attempt = { readonly id: number; readonly beganMs: number };
 
 /**
- * The crash limit. If the process crashes this many times in a row, each time soon after starting the same invocation,
+ * The crash limit. If the node itself crashes this many times in a row, each time soon after starting the same invocation,
  * the actor that owns the invocation is suspended.
  */
 export const MAX_CRASHES = 5;
 /** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
 const SURVIVED_MS = 10_000;
 /**
- * Settings for isolating an invocation that crashes the process. A crash does not reveal which invocation caused it, so
+ * Settings for isolating an invocation that crashes the node. A crash does not reveal which invocation caused it, so
  * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses
  * `weights[crashes]` units of `capacity` for `ms` milliseconds. Suspects therefore restart in groups of 256, then 16,
  * then alone, and only the real culprit reaches `MAX_CRASHES`.
@@ -92,10 +66,10 @@ const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as co
  * restarts up to `starts` invocations.
  */
 const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
-const MAX_ERROR_LENGTH = 500;
+const SEARCH_TIMER = 'culprit search';
 
 /**
- * Runs invoked promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
+ * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
  * restarted after every failover until its result is committed. It therefore runs at least once, always with the same
  * idempotency key.
  *
@@ -112,12 +86,16 @@ export class Invocations {
   readonly #suspects = new DueQueue<OpenInvocation>();
   /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
-  /**
-   * Cleanup callbacks for finished attempts. The sandbox could interrupt a callback halfway, so they are collected here
-   * and the next `work` call runs them outside the sandbox.
-   */
-  readonly #endings: (() => void)[] = [];
-  #tasks: Task[] = [];
+  /** The invocations that run in the executor, by the ids of their attempts. */
+  readonly #running = new Map<number, OpenInvocation>();
+  /** The executor reports a copy of a source with each step, but slots are counted for one object. */
+  readonly #sources = new Map<string, Source>();
+  /** Reports whether an actor will soon move to another process. Its promises wait for the next owner. */
+  #isLeaving: (name: string) => boolean = () => false;
+  readonly #search = new CulpritSearch();
+  #heldBack: ReadonlySet<string> = new Set();
+  /** The waiting invocations that must not start now; see `#mustWait`. */
+  readonly #parked = new Set<OpenInvocation>();
   /**
    * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
    */
@@ -141,10 +119,6 @@ export class Invocations {
   constructor(host: InvocationsHost) {
     this.#host = host;
     this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES);
-  }
-
-  get hasWork(): boolean {
-    return this.#tasks.length + this.#endings.length + this.#unsaved.size > 0;
   }
 
   get hasUnsaved(): boolean {
@@ -182,66 +156,95 @@ export class Invocations {
   /**
    * Reconciles an actor's running invocations with its committed row: stops those that are no longer in the row, and
    * starts the new ones.
-   * @param result the result of the step that wrote the row
+   * @param report the report of the step that wrote the row
+   * @param step the id of that step, if the executor has retained it
    */
-  follow(name: string, row: ActorRow | null, { forCallbacks: events = [], live }: StepResult): void {
-    if (row?.needsRecovery !== true && !this.#actors.has(name)) return;
+  follow(
+    name: string,
+    row: ActorRow | null,
+    { sources }: Pick<StepReport, 'sources'>,
+    step: number | null,
+  ): void {
+    if (row?.needsRecovery !== true && step === null && !this.#actors.has(name)) return;
     const wanted = new Map(listInvocations(row).map((child) => [child.key, child]));
-    const actor =
-      this.#actors.get(name) ??
-      (wanted.size > 0 ? { name, open: new Map(), refs: new CommittedRefs() } : null);
-    if (actor === null) return;
-    const known = new Set(actor.open.keys());
-    if (live !== undefined) this.#notifySubscribers(actor, live);
+    const actor = this.#actors.get(name) ?? { name, open: new Map() };
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
-    for (const [key, event] of events) if (known.has(key)) this.#forwardEvent(actor.open.get(key), event);
+    this.#host.executor.send({ type: 'follow', name, keys: [...wanted.keys()], step });
     for (const open of actor.open.values()) if (!wanted.has(open.child.key)) this.#stop(open);
     this.#dispatch();
     for (const child of wanted.values()) {
       const open = actor.open.get(child.key);
-      if (open === undefined) this.#add(actor, child, row as ActorRow);
-      else if (open.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
+      const source = sources?.get(child.key);
+      // Only a step reports sources. Without one, the actor's recovery step will add the invocation.
+      if (open === undefined && source !== undefined) this.#add(actor, child, row as ActorRow, source);
+      else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
         this.#start(open, row as ActorRow);
     }
-    for (const [key, event] of events) if (!known.has(key)) this.#forwardEvent(actor.open.get(key), event);
-    if (wanted.size === 0) this.#actors.delete(name);
+    if (actor.open.size === 0) this.#actors.delete(name);
     else this.#actors.set(name, actor);
+    this.#dispatch();
+    this.#host.wake();
+  }
+
+  /** Queues the jobs that save changed attempt counters. */
+  work(): void {
+    for (const [name, invocations] of this.#unsaved)
+      this.#host.submit(name, { type: 'attempt', invocations });
+    this.#unsaved.clear();
+  }
+
+  /** Reports whether this is a promise that an earlier owner has started, too. */
+  isInheritedPromise(name: string, key: string | null): boolean {
+    const open = key === null ? undefined : this.#actors.get(name)?.open.get(key);
+    return open?.isInherited === true && open.source.isPromise;
+  }
+
+  onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
+    const open = this.#running.get(id);
+    if (open === undefined) return;
+    this.#end(open, outcome);
+    if (retriedError !== undefined) this.#retry(open, retriedError);
     this.#dispatch();
   }
 
   /**
-   * Runs the queued calls into user code, with the same deadline as a step.
-   * @returns false if a call missed the deadline
+   * Starts all invocations of an executor that has ended again, except those of the culprit. That counts neither as a
+   * crash nor as a retry.
+   * @returns the actor to suspend, if there is one
    */
-  work(): boolean {
-    if (!this.hasWork) return true;
-    for (const ending of this.#endings.splice(0)) ending();
-    this.#dispatch();
-    this.#flush();
-    if (this.#tasks.length === 0) return true;
-    const { sandbox, submit } = this.#host;
-    const tasks = this.#tasks;
-    let done = 0;
-    const ended = sandbox.run((hasTime) => {
-      for (const { open, attempt, run } of tasks) {
-        const monitored = attempt?.monitored;
-        sandbox.as(open.actor.name, monitored === undefined ? run : () => monitored.run(run));
-        done += 1;
-        if (!hasTime()) return;
-      }
-    }, true);
-    const late = ended === 'in time' ? undefined : tasks[done];
-    if (late !== undefined && ended === 'stalled' && late.stalls !== MAX_STALLS)
-      late.stalls = (late.stalls ?? 0) + 1;
-    else if (late !== undefined) {
-      done += 1;
-      const { actor, child } = late.open;
-      const reason = `${formatName(actor.name)} fails in "${child.id}": it has not returned within its deadline of ${sandbox.deadlineMs} ms; let long work await something`;
-      submit(actor.name, { type: 'suspend', reason });
+  onLoss({ culprit }: Loss): string | null {
+    const lost = this.#listOpen().filter(({ phase }) => phase === 'running' || phase === 'ended');
+    let guilty = culprit === null || culprit === 'module' ? null : culprit.actor;
+    if (culprit === 'module') {
+      const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor.name)), this.#host.wallMs());
+      this.#followSearch(step);
+      guilty = step.culprit ?? null;
     }
-    this.#tasks = tasks.slice(done);
-    return ended === 'in time';
+    for (const open of lost) {
+      this.#end(open);
+      // A step of the culprit fails by itself, and may leave the actor active.
+      if (open.actor.name === guilty && !isStep(culprit)) continue;
+      open.phase = 'waiting';
+      open.invocation = { ...open.invocation, isWaiting: true };
+      this.#endProbation(open);
+      this.#slots.enqueue(open, open.invocation.sinceMs);
+    }
+    this.#dispatch();
+    return guilty;
+  }
+
+  /**
+   * Starts no more promises of actors that will move to another process. Each call replaces the previous one.
+   * @returns whether promises of those actors still run
+   */
+  windDown(isLeaving: (name: string) => boolean): boolean {
+    this.#isLeaving = isLeaving;
+    this.#unpark();
+    return this.#listOpen().some(
+      ({ actor, source, phase }) =>
+        source.isPromise && phase !== 'waiting' && phase !== 'ended' && isLeaving(actor.name),
+    );
   }
 
   /**
@@ -250,9 +253,8 @@ export class Invocations {
    */
   release(): void {
     this.#isStopping = true;
-    for (const { open } of this.#actors.values())
-      for (const one of open.values()) if (one.phase !== 'waiting') this.#markSurvived(one);
-    this.#flush();
+    for (const one of this.#listOpen()) if (one.phase !== 'waiting') this.#markSurvived(one);
+    this.work();
   }
 
   /** Resets the crash counts of running invocations whose actors are being handed over to another process. */
@@ -260,7 +262,7 @@ export class Invocations {
     for (const one of this.#listMoving()) {
       if (one.phase !== 'waiting') this.#markSurvived(one);
     }
-    this.#flush();
+    this.work();
   }
 
   /** Schedules the cancellation of all invocations whose actors are being handed over to another process. */
@@ -268,30 +270,62 @@ export class Invocations {
     for (const one of this.#listMoving()) {
       this.#stop(one);
       this.#actors.delete(one.actor.name);
+      this.#host.executor.send({ type: 'follow', name: one.actor.name, keys: [], step: null });
     }
     this.#dispatch();
+    this.#host.wake();
+  }
+
+  #listOpen(): readonly OpenInvocation[] {
+    return [...this.#actors.values()].flatMap(({ open }) => [...open.values()]);
   }
 
   #listMoving(): readonly OpenInvocation[] {
-    return [...this.#actors.values()].flatMap(({ name, open }) =>
-      this.#host.holds(name) ? [] : [...open.values()],
-    );
+    return this.#listOpen().filter(({ actor }) => !this.#host.holds(actor.name));
   }
 
-  /** Schedules the cancellation of all invocations, and prevents new ones from starting. */
+  /** Forgets all invocations, and starts no more. The executor stops them when it is detached. */
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
-    this.#tasks = this.#tasks.filter(({ attempt, isEnd }) => isEnd || attempt?.work !== undefined);
-    for (const { open } of this.#actors.values()) for (const one of open.values()) this.#stop(one);
+    this.#host.timers.clear(SEARCH_TIMER);
+    for (const one of this.#listOpen()) this.#stop(one);
     this.#actors.clear();
     this.#unsaved.clear();
   }
 
-  #add(actor: InvokingActor, child: ChildRecord & { invocation: Invocation }, row: ActorRow): void {
-    const { types, epochOf, holds, wallMs, submit } = this.#host;
+  #followSearch({ heldBack, trialMs }: SearchStep): void {
+    const { timers } = this.#host;
+    this.#heldBack = heldBack;
+    if (trialMs === null) timers.clear(SEARCH_TIMER);
+    else timers.set(SEARCH_TIMER, trialMs, () => this.#followSearch(this.#search.onSurvival()));
+    this.#unpark();
+  }
+
+  #mustWait({ actor, source }: OpenInvocation): boolean {
+    return this.#heldBack.has(actor.name) || (source.isPromise && this.#isLeaving(actor.name));
+  }
+
+  #unpark(): void {
+    for (const open of this.#parked) {
+      if (this.#mustWait(open)) continue;
+      this.#parked.delete(open);
+      this.#slots.enqueue(open, open.invocation.sinceMs);
+    }
+    this.#dispatch();
+  }
+
+  #add(
+    actor: InvokingActor,
+    child: ChildRecord & { invocation: Invocation },
+    row: ActorRow,
+    reported: Source,
+  ): void {
+    const { epochOf, holds, wallMs, submit } = this.#host;
     const { invocation } = child;
-    const source = types.findSource(actor.name, row, child);
+    const sourceKey = JSON.stringify(reported);
+    const source = this.#sources.get(sourceKey) ?? reported;
+    const isInherited = invocation.epoch !== epochOf(actor.name) && invocation.attempts > 0;
     const open: OpenInvocation = {
       actor,
       child,
@@ -299,13 +333,15 @@ export class Invocations {
       invocation,
       phase: 'waiting',
       attempt: null,
-      early: [],
+      isInherited,
       weight: 0,
     };
+    this.#sources.set(sourceKey, source);
     actor.open.set(child.key, open);
     const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
     if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
-      if (!this.#isStopping && holds(actor.name) && this.#slots.take(source)) return this.#start(open, row);
+      const mayStart = !this.#isStopping && holds(actor.name) && !this.#mustWait(open);
+      if (mayStart && this.#slots.take(source)) return this.#start(open, row);
       this.#save(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
       // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
@@ -319,7 +355,7 @@ export class Invocations {
 
   /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
   #dispatch(): void {
-    const { epochOf, holds, wake } = this.#host;
+    const { epochOf, holds } = this.#host;
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
       const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
@@ -327,6 +363,11 @@ export class Invocations {
       const { actor, invocation } = open;
       if (!holds(actor.name)) {
         this.#slots.release(open.source);
+        continue;
+      }
+      if (this.#mustWait(open)) {
+        this.#slots.release(open.source);
+        this.#parked.add(open);
         continue;
       }
       if (this.#weight + probationWeight(invocation) > PROBATION.capacity) {
@@ -351,7 +392,6 @@ export class Invocations {
         retryMs: undefined,
       });
     }
-    if (this.hasWork) wake();
   }
 
   #tickSoon(): void {
@@ -410,28 +450,20 @@ export class Invocations {
     this.#host.wake();
   }
 
-  #flush(): void {
-    for (const [name, invocations] of this.#unsaved)
-      this.#host.submit(name, { type: 'attempt', invocations });
-    this.#unsaved.clear();
-  }
-
   /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
   #start(open: OpenInvocation, row: ActorRow): void {
-    const { timers, types, wallMs, monitor } = this.#host;
-    const { actor, child, source, invocation } = open;
-    const attempt: Attempt = { monitored: monitor?.attempt(actor.name, child.key, source, invocation) };
-    Object.assign(open, { phase: 'running', attempt });
+    const { timers, types, wallMs, executor, epochOf } = this.#host;
+    const { actor, child, invocation } = open;
+    const { name } = actor;
+    const id = executor.createId();
+    const epoch = epochOf(name);
+    open.phase = 'running';
+    open.attempt = { id, beganMs: wallMs() };
+    this.#running.set(id, open);
     this.#resuming.delete(open);
-    types.environment.onAttempt(actor.name, child.key);
-    this.#queueCall(open, () => this.#startWork(open, attempt, row, wallMs()));
-    for (const event of open.early.splice(0)) this.#forwardEvent(open, event);
-    if (source.timeoutMs !== undefined) {
-      timers.set(`delay ${child.key}`, types.environment.scaleDelay(source.timeoutMs), () => {
-        const error = new Error(`${source.name} has not ended within ${source.timeoutMs} ms`);
-        this.#settle(open, attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
-      });
-    }
+    types.environment.onAttempt(name, child.key);
+    const token = `${epoch}-${id.toString(36)}`;
+    executor.send({ type: 'start', attempt: { id, name, epoch, token, row, child, invocation } });
     if (invocation.crashes === undefined) return;
     const timer = `probation ${child.key}`;
     const survive = () => this.#markSurvived(open);
@@ -444,98 +476,6 @@ export class Invocations {
     });
   }
 
-  /**
-   * Starts an invocation's user code in a private in-memory copy of the actor. Each event that the invocation sends
-   * triggers a new step.
-   */
-  #startWork(open: OpenInvocation, attempt: Attempt, row: ActorRow, nowMs: number): void {
-    const { actor, child, source } = open;
-    const { types, timers } = this.#host;
-    const context = this.#host.context(actor.name);
-    const sendLater: StepContext['sendLater'] = (name, from, to, event) => {
-      const isOwn = source.isPromise && from === child.key && to[1] === child.key;
-      if (isOwn && event.type === xstate.RESOLVED) this.#settle(open, attempt, { output: event.data });
-      else if (isOwn && event.type === xstate.REJECTED) this.#settle(open, attempt, { error: event.data });
-      // A callback actor may run for days, so each event that it sends starts a new trace.
-      else
-        context.sendLater(
-          name,
-          from,
-          to,
-          event,
-          source.isPromise ? attempt.monitored?.traceparent : undefined,
-        );
-    };
-    const type = types.get(splitName(actor.name)[0]) as ActorType;
-    const live = new LiveActor(types, type, actor.name, { ...context, sendLater });
-    try {
-      load(live, row);
-    } catch (error) {
-      // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
-      return this.#settle(open, attempt, { error }, 'unreadable');
-    }
-    live.phase = 'ended';
-    const self = live.findActor(child.key);
-    const logic = self && live.children.get(self)?.logic;
-    if (self === undefined || logic === undefined) return this.#defer(open, attempt, () => this.#end(open));
-    attempt.work = types.environment.startWork({
-      child,
-      type,
-      nowMs,
-      timers,
-      settle: (result) => this.#settle(open, attempt, result),
-      startLogic() {
-        actor.refs.connect(live, self);
-        if (source.isPromise) xstate.identify(self, child.key, child.key);
-        return xstate.startWork(self, logic);
-      },
-    });
-  }
-
-  /** Records an attempt's result and sends it to the machine, unless it is an error that will be retried. */
-  #settle(
-    open: OpenInvocation,
-    attempt: Attempt,
-    result: InvocationResult,
-    why?: 'timeout' | 'unreadable',
-  ): void {
-    if (attempt.outcome !== undefined || open.attempt !== attempt) return;
-    attempt.outcome = 'output' in result ? 'resolved' : why === 'timeout' ? why : 'rejected';
-    if ('error' in result) attempt.error = result.error;
-    const { actor, child, source, invocation } = open;
-    const finish = (last: InvocationResult) => {
-      const { sendLater } = this.#host.context(actor.name);
-      sendLater(
-        actor.name,
-        child.key,
-        [actor.name, child.key],
-        endOfInvocation(last),
-        attempt.monitored?.traceparent,
-      );
-      this.#defer(open, attempt, () => this.#end(open));
-    };
-    const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
-    if ('output' in result || why === 'unreadable' || (invocation.failures ?? 0) >= retries)
-      return finish(result);
-    const run = () => {
-      try {
-        if (source.retryIf !== undefined && !source.retryIf(result.error)) return finish(result);
-        const text = describeError(result.error).slice(0, MAX_ERROR_LENGTH);
-        this.#defer(open, attempt, () => this.#retry(open, text));
-      } catch (error) {
-        finish({ error });
-      }
-    };
-    this.#defer(open, attempt, () => this.#tasks.push({ open, attempt: null, run }));
-  }
-
-  /** Schedules `run` to be called outside the sandbox. The call is skipped if the attempt has ended by then. */
-  #defer(open: OpenInvocation, attempt: Attempt, run: () => void): void {
-    const { sandbox, wake } = this.#host;
-    this.#endings.push(() => (open.attempt === attempt ? run() : undefined));
-    sandbox.as(null, wake);
-  }
-
   #retry(open: OpenInvocation, error: string): void {
     const failures = (open.invocation.failures ?? 0) + 1;
     // Add jitter so that invocations that failed together do not all retry at once.
@@ -544,8 +484,7 @@ export class Invocations {
       this.#host.types.environment.scaleDelay(share * computeBackoffMs(open.source, failures)),
     );
     const retryMs = this.#host.wallMs() + ms;
-    this.#end(open);
-    this.#host.monitor?.retry(open.source.name);
+    this.#host.measure?.({ kind: 'retry', source: open.source.name });
     this.#host.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
     this.#save(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
@@ -561,62 +500,27 @@ export class Invocations {
     });
   }
 
-  /** Notifies an actor's subscribers of a committed step. Subscribers are user code, so they run in the sandbox. */
-  #notifySubscribers({ name, open: all, refs }: InvokingActor, live: LiveActor): void {
-    const [open] = all.values();
-    const onError = (error: unknown) =>
-      this.#host.notify({
-        kind: 'failed actor',
-        actor: name,
-        text: `${formatName(name)} has a subscriber that fails: ${describeError(error)}`,
-      });
-    if (open !== undefined)
-      this.#tasks.push({ open, attempt: open.attempt, run: () => refs.advance(live, onError) });
-  }
-
-  #forwardEvent(open: OpenInvocation | undefined, event: AnyEventObject): void {
-    if (open === undefined || open.phase === 'ended') return;
-    const { attempt } = open;
-    if (attempt === null) open.early.push(event);
-    else this.#queueCall(open, () => attempt.work?.receive(event));
-  }
-
-  /**
-   * Queues a call into an invocation's user code. If the call throws, the invocation fails with that error, as in
-   * XState.
-   */
-  #queueCall(open: OpenInvocation, call: () => void): void {
-    const attempt = open.attempt as Attempt;
-    const run = () => {
-      try {
-        call();
-      } catch (error) {
-        this.#settle(open, attempt, { error });
-      }
-    };
-    this.#tasks.push({ open, attempt, run });
-  }
-
-  /**
-   * Releases the invocation's concurrency slot, and queues a call to stop it. A pending promise has its signal aborted.
-   */
-  #end(open: OpenInvocation): void {
-    const { actor, child, source, phase, attempt } = open;
-    Object.assign(open, { phase: 'ended', attempt: null });
-    this.#host.timers.clear(`delay ${child.key}`);
+  /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
+  #end(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
+    const { timers, executor, measure, wallMs } = this.#host;
+    const { child, source, phase, attempt } = open;
+    open.phase = 'ended';
+    open.attempt = null;
+    timers.clear(`delay ${child.key}`);
     this.#resuming.delete(open);
+    this.#parked.delete(open);
     if (phase === 'waiting') this.#slots.remove(open);
     else if (phase !== 'ended') this.#slots.release(source);
-    const run = () => {
-      try {
-        attempt?.work?.stop();
-      } catch (error) {
-        const text = `${formatName(actor.name)} fails to stop "${child.id}": ${describeError(error)}`;
-        this.#host.notify({ kind: 'failed actor', actor: actor.name, text });
-      }
-      attempt?.monitored?.end(attempt.outcome ?? 'stopped', attempt.error);
-    };
-    if (attempt !== null) this.#tasks.push({ open, attempt, run, isEnd: true });
+    if (attempt === null) return;
+    this.#running.delete(attempt.id);
+    executor.send({ type: 'stop', id: attempt.id });
+    if (source.isPromise)
+      measure?.({
+        kind: 'attempt',
+        source: source.name,
+        outcome,
+        ms: Math.max(0, wallMs() - attempt.beganMs),
+      });
   }
 
   #stop(open: OpenInvocation): void {
@@ -644,9 +548,6 @@ function probationWeight(invocation: Invocation): number {
   return PROBATION.weights[countCrashes(invocation)] ?? 0;
 }
 
-/** Builds the XState event that resolves or rejects an invoked child with the given result. */
-export function endOfInvocation(result: InvocationResult): AnyEventObject {
-  return 'output' in result
-    ? { type: xstate.RESOLVED, data: result.output }
-    : { type: xstate.REJECTED, data: result.error };
+function isStep(culprit: Loss['culprit']): boolean {
+  return typeof culprit === 'object' && culprit !== null && culprit.id !== 0;
 }

@@ -36,6 +36,11 @@ export type StepContext = {
   ): void;
 };
 
+/** Returns the context for loading an actor without a step. It drops all log lines and events. */
+export function createIdleContext(nowMs: number): StepContext {
+  return { nowMs, epoch: '', token: 'read', log() {}, sendLater() {} };
+}
+
 export type LiveTimer = { -readonly [Field in keyof TimerRecord]: TimerRecord[Field] } & {
   readonly event: AnyEventObject;
 };

@@ -1,6 +1,7 @@
 import type { ActorChange, MailboxCounts, OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Notice } from '../protocol/notice.ts';
-import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
+import type { JobCause } from './executor/protocol.ts';
+import { type Edit, formatName, type StepResult } from './step.ts';
 import type { ActorStore } from './store.ts';
 
 /** A mailbox is full when this many messages, or this many characters of events, wait in the store. */
@@ -114,7 +115,7 @@ export class Outbox {
    * Records the result of any job, before its commit.
    * @returns what the job's change must do with the actor's stored messages; null for nothing
    */
-  settle(name: string, cause: Cause | Edit, result: StepResult): MailboxChange | null {
+  settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
     const isDeletion = cause.type === 'remove' && result.refusal === undefined;
     let mailbox = this.#mailboxes.get(name);
     if (cause.type === 'message') return this.#settleMessage(mailbox as Mailbox, cause.message, result);
@@ -140,7 +141,7 @@ export class Outbox {
    * Records that a job has finished.
    * @param change what `settle` has returned for the job, now committed
    */
-  finish(name: string, cause: Cause | Edit, change: MailboxChange = {}): void {
+  finish(name: string, cause: JobCause | Edit, change: MailboxChange = {}): void {
     if (cause.type !== 'message' && change.discarded === undefined) return;
     const mailbox = this.#mailboxes.get(name) as Mailbox;
     if (cause.type === 'message') {

@@ -17,6 +17,8 @@ export type Request = {
   readonly hash: number;
   /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
   readonly ifIndex: number | undefined;
+  /** The request is refused if its step has not started by this wall-clock time, because its client stops waiting. */
+  readonly startByMs: number;
   readonly reply: Reply;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
@@ -41,16 +43,23 @@ export class Deduplicator {
     this.#host = host;
   }
 
-  admit(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply): void {
+  admit(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply, startByMs: number): void {
     const name = nameOf(op.actor, op.id);
     const { ifIndex } = op;
     if (idempotencyKey === null)
-      return this.#host.submit(name, op, { idempotencyKey, hash: 0, ifIndex, storedResult: null, reply });
+      return this.#host.submit(name, op, {
+        idempotencyKey,
+        hash: 0,
+        ifIndex,
+        startByMs,
+        storedResult: null,
+        reply,
+      });
     const id = `${idempotencyKey.number} ${idempotencyKey.clientId}`;
     const duplicates = this.#duplicates.get(id);
     if (duplicates !== undefined) {
       duplicates.push((index) => {
-        if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply);
+        if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs);
         // The key was reused for a different actor, which has since moved to another process.
         else reply(buildReusedKeyError(idempotencyKey), index);
       });
@@ -61,6 +70,7 @@ export class Deduplicator {
       idempotencyKey,
       hash: hash(0, `${op.type} ${ifIndex} ${name} ${getPayload(op)}`),
       ifIndex,
+      startByMs,
       storedResult: null,
       reply: (outcome, index) => {
         const waiting = this.#duplicates.get(id) ?? [];

@@ -1,24 +1,23 @@
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import { TransientMap } from '../util/transient-map.ts';
+import type { JobCause, StepReport } from './executor/protocol.ts';
 import type { Request } from './owner-idempotency.ts';
 import type { OwnerHost } from './ports.ts';
 import { parseDetails } from './record.ts';
-import { type Cause, type Edit, formatName, type StepResult } from './step.ts';
+import type { Edit, Fault } from './step.ts';
 import type { ActorStore } from './store.ts';
 
 /** A unit of work for one actor: either a step of its machine, or an internal update (an `Edit`). */
 export type Job = {
+  readonly id: number;
   readonly actor: LoadedActor;
-  readonly cause: Cause | Edit;
+  readonly cause: JobCause | Edit;
   /** The client request that is waiting for this job's result, if any. */
-  readonly request?: Request | undefined;
-  /**
-   * An error message, set when the job exceeds its deadline. The next time the job runs, it fails with this message
-   * without calling user code.
-   */
-  fault?: string;
-  /** The number of times this job missed its deadline while the process was getting almost no CPU time. */
-  stalls?: number;
+  readonly request: Request | undefined;
+  /** If set, the job's step fails with this fault, and runs no user code. */
+  fault: Fault | null;
+  /** An earlier owner may have begun this step, and the attempt is not counted yet. See `StepAttempts`. */
+  isRepeat: boolean;
 };
 
 /** The in-memory state of an actor. An actor is kept in memory only while it has unfinished jobs. */
@@ -31,7 +30,19 @@ export type LoadedActor = {
   /** The commit index of the actor's latest step, or null while that step is uncommitted. */
   index: number | null;
   /** The result of the actor's latest step. When this result is committed, `index` is updated. */
-  latest: StepResult | null;
+  latest: StepReport | null;
+  /** The jobs that have no result yet, in order. */
+  queue: Job[];
+  /** How many of the first jobs are in the executor. */
+  running: number;
+  /** The actor waits for its turn, is taking it, or waits for a commit before it. */
+  isScheduled: boolean;
+  /** The actor's latest turn took long. */
+  isSlow: boolean;
+  /** The mean duration of a step in the latest turn. */
+  latestStepMs: number;
+  /** The expected duration of a step. It is the shorter mean of the two latest turns, so one pause does not raise it. */
+  stepMs: number;
   /** The number of this actor's jobs that are loading, queued, or waiting to be committed. */
   jobs: number;
   /** The number of queued jobs that will fire one of this actor's timers. */
@@ -40,29 +51,47 @@ export type LoadedActor = {
   writes: number;
 };
 
-/** The maximum number of steps to run before yielding to the event loop. */
+/** The maximum number of actors that wait for their turn before the owner stops fetching due timers. */
 export const MAX_BATCH = 1000;
-/**
- * The maximum number of unfinished jobs per actor. Beyond this, the actor is suspended, because its invocations are
- * sending events faster than it can process them.
- */
-const MAX_JOBS = 100_000;
+/** An actor counts as slow after a turn of this length. */
+const SLOW_MS = 50;
+const SLOW_TIMER = 'slow actors';
 
-/** A FIFO queue of the jobs for all actors in this process. A job is enqueued once its actor has been loaded. */
+/**
+ * Keeps a queue of jobs for each actor, and lets the actors take turns (round robin). So a flood of events delays only
+ * their receiver. While other actors have work, slow actors get at most half of the executor's time.
+ */
 export class JobQueue {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
   readonly #actors = new TransientMap<string, LoadedActor>();
-  #jobs: Job[] = [];
+  /** The actors whose first job the owner has not looked at yet. */
+  #arrived: LoadedActor[] = [];
+  /** The actors that wait for the executor. */
+  readonly #ready: LoadedActor[] = [];
+  readonly #slow: LoadedActor[] = [];
+  /** The other actors have the executor to themselves for as long as the latest slow step took. */
+  #isSlowWaiting = false;
+  /** Whether an actor that is not slow has had a turn since the latest slow turn. */
+  #hasCompany = false;
 
   constructor(store: ActorStore, host: OwnerHost) {
     this.#store = store;
     this.#host = host;
   }
 
-  /** The number of jobs that are ready to run. */
+  /** The number of actors that wait for their turn. */
   get length(): number {
-    return this.#jobs.length;
+    return this.#arrived.length + this.#ready.length + this.#slow.length;
+  }
+
+  get hasArrivals(): boolean {
+    return this.#arrived.length > 0;
+  }
+
+  /** Whether `takeTurns` would return an actor. */
+  get hasTurns(): boolean {
+    return this.#ready.length > 0 || (this.#slow.length > 0 && !this.#isSlowWaiting);
   }
 
   /** Whether all jobs have finished, including their commits. */
@@ -75,6 +104,11 @@ export class JobQueue {
     return [...this.#actors.keys()].every((name) => this.holds(name));
   }
 
+  /** The actors that have jobs without a result. */
+  get waiting(): readonly LoadedActor[] {
+    return [...this.#actors.values()].filter(({ queue }) => queue.length > 0);
+  }
+
   /** Reports whether this process owns the actor and may start new work for it. */
   holds(name: string): boolean {
     return this.#store.share?.holds(name) ?? true;
@@ -85,23 +119,18 @@ export class JobQueue {
     return this.#actors.has(name);
   }
 
-  /** Loads the actor, and then queues a job for it. */
-  submit(name: string, cause: Cause | Edit, request?: Request): void {
+  /**
+   * Loads the actor, and then queues a job for it.
+   * @returns false if the job is dropped
+   */
+  submit(name: string, cause: JobCause | Edit, request?: Request, isRepeat = false): boolean {
     // Drop an internal job if the actor is moving to another process. The timer, message or invocation behind the job
     // is still in the store, so the new owner will pick it up.
-    if (request === undefined && cause.type !== 'attempt' && !this.holds(name)) return;
-    const actor = this.#actors.get(name) ?? {
-      name,
-      row: undefined,
-      index: 0,
-      latest: null,
-      jobs: 0,
-      dueJobs: 0,
-      writes: 0,
-    };
-    if (actor.jobs > MAX_JOBS && cause.type === 'invocation') return;
+    if (request === undefined && cause.type !== 'attempt' && !this.holds(name)) return false;
+    const actor = this.#actors.get(name) ?? createLoadedActor(name);
     this.#actors.set(name, actor);
-    actor.jobs += 1;
+    const job = this.createJob(actor, cause, request);
+    job.isRepeat = isRepeat;
     this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
       if (actor.row === undefined) {
         actor.row = row;
@@ -111,23 +140,66 @@ export class JobQueue {
       if (actor.row?.dueMs != null)
         this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
       if (cause.type === 'due') actor.dueJobs += 1;
-      this.#jobs.push({ actor, cause, request });
-      if (actor.jobs === MAX_JOBS + 1) {
-        const reason = `${formatName(name)} has more than ${MAX_JOBS} events that wait; its invocations must send fewer`;
-        this.submit(name, { type: 'suspend', reason });
-      }
-      this.#host.wake();
+      actor.queue.push(job);
+      if (!actor.isScheduled) this.schedule(actor);
     });
+    return true;
   }
 
-  /** Returns up to `limit` jobs from the front of the queue, without removing them. */
-  peek(limit: number): readonly Job[] {
-    return this.#jobs.slice(0, Math.min(limit, MAX_BATCH));
+  /** Creates a job that is in no queue. The actor stays in memory until `finish` is called with it. */
+  createJob(actor: LoadedActor, cause: JobCause | Edit, request?: Request): Job {
+    actor.jobs += 1;
+    return { id: this.#host.executor.createId(), actor, cause, request, fault: null, isRepeat: false };
   }
 
-  /** Removes the first `count` jobs from the queue. Call this after running them. */
-  remove(count: number): void {
-    this.#jobs = this.#jobs.slice(count);
+  /** Lets the owner look at the actor's first job, if it has one. */
+  schedule(actor: LoadedActor): void {
+    actor.isScheduled = actor.queue.length > 0;
+    if (!actor.isScheduled) return;
+    this.#arrived.push(actor);
+    this.#host.wake();
+  }
+
+  /** Returns the actors whose first job is new. Pass each to `schedule` or `lineUp` afterwards. */
+  takeArrivals(): readonly LoadedActor[] {
+    const arrived = this.#arrived;
+    if (arrived.length > 0) this.#arrived = [];
+    return arrived;
+  }
+
+  /** Lets an actor wait for the executor. */
+  lineUp(actor: LoadedActor): void {
+    (actor.isSlow ? this.#slow : this.#ready).push(actor);
+  }
+
+  /** Returns the actors whose turn it is: up to `limit` of them, or one slow actor. */
+  takeTurns(limit: number): readonly LoadedActor[] {
+    if (this.#slow.length > 0 && !this.#isSlowWaiting) return this.#slow.splice(0, 1);
+    this.#hasCompany ||= this.#ready.length > 0;
+    return this.#ready.splice(0, limit);
+  }
+
+  /** Puts actors back at the front of the line, because the batch has ended before their turn. */
+  returnTurns(actors: readonly LoadedActor[]): void {
+    this.#ready.unshift(...actors.filter(({ isSlow }) => !isSlow));
+    this.#slow.unshift(...actors.filter(({ isSlow }) => isSlow));
+  }
+
+  /** Records how long the steps of a turn took. After a slow one, the next slow one waits if other actors have work. */
+  noteTurn(actor: LoadedActor, steps: readonly StepReport[]): void {
+    const { timers, wake } = this.#host;
+    const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
+    actor.stepMs = Math.min(actor.latestStepMs, ms / steps.length);
+    actor.latestStepMs = ms / steps.length;
+    actor.isSlow = ms >= SLOW_MS;
+    if (!actor.isSlow) return;
+    this.#isSlowWaiting = this.#hasCompany || this.#ready.length > 0;
+    this.#hasCompany = false;
+    if (!this.#isSlowWaiting) return;
+    timers.set(SLOW_TIMER, ms, () => {
+      this.#isSlowWaiting = false;
+      wake();
+    });
   }
 
   /** Marks a job as finished. If it was the actor's last job, the actor is evicted from memory. */
@@ -138,15 +210,36 @@ export class JobQueue {
     this.#store.share?.forget(actor.name);
   }
 
+  stop(): void {
+    this.#host.timers.clear(SLOW_TIMER);
+  }
+
   /** Queues a job for each of the actor's overdue timers, so that after an outage they fire before any newer event. */
   #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
     if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
     for (const { dueMs } of parseDetails(row).timers ?? []) {
       if (dueMs > untilMs) break;
-      actor.jobs += 1;
       actor.dueJobs += 1;
-      this.#jobs.push({ actor, cause: { type: 'due', untilMs } });
+      actor.queue.push(this.createJob(actor, { type: 'due', untilMs }));
     }
   }
+}
+
+function createLoadedActor(name: string): LoadedActor {
+  return {
+    name,
+    row: undefined,
+    index: 0,
+    latest: null,
+    queue: [],
+    running: 0,
+    isScheduled: false,
+    isSlow: false,
+    latestStepMs: 0,
+    stepMs: 0,
+    jobs: 0,
+    dueJobs: 0,
+    writes: 0,
+  };
 }

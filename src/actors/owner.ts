@@ -4,46 +4,45 @@ import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '.
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
+import type { Loss } from './executor/executor.ts';
+import type { ActorReport, JobCause, StepReport } from './executor/protocol.ts';
 import { buildHistoryStep } from './history.ts';
 import { Invocations } from './invocations.ts';
-import type { StepContext } from './live-actor.ts';
 import { Outbox } from './outbox.ts';
+import { StepAttempts } from './owner-attempts.ts';
 import { ExpirySweeper } from './owner-expiry.ts';
 import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
 import { MigrationPass } from './owner-migration.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
-import { type Backlog, MAX_STALLS, type OwnerHost } from './ports.ts';
+import { Turns } from './owner-turns.ts';
+import type { Backlog, OwnerHost } from './ports.ts';
 import { refuseDuringDeploy } from './reads.ts';
-import { parseDetails, parseView, splitName } from './record.ts';
-import { applyEdit, type Cause, type Edit, formatName, type StepResult, step } from './step.ts';
+import { parseView, splitName } from './record.ts';
+import { type Edit, formatName, type StepResult } from './step.ts';
 import { encodeCause } from './step-log.ts';
 import type { ActorStore } from './store.ts';
 
-/** A job that has been executed, but whose result is not yet committed. */
+/** A job that has a result, which is not yet committed. */
 type CompletedJob = {
   readonly job: Job;
   /**
    * What triggered the job. This is `job.cause`, except that a `due` check that found a timer has become `timer`, and
    * an `expire` check that deletes the actor has become `remove`.
    */
-  readonly cause: Cause | Edit;
-  readonly context: StepContext;
+  readonly cause: JobCause | Edit;
   /** The actor's row before the job ran. */
   readonly before: ActorRow | null;
-  readonly result: StepResult;
-  readonly history: ActorChange['step'];
+  readonly result: StepReport;
 };
-/** A write that has been sent to the store and is not yet committed. */
+/** A write that is not yet committed. */
 type Pending = { readonly done: CompletedJob; readonly change: ActorChange; readonly bytes: number };
-type ActorState = Pick<LoadedActor, 'row' | 'index'>;
 
 /** Backpressure limits: no new steps run while the uncommitted writes reach either this count or this total size. */
 const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
-/** How long to pause all steps after user code exceeds its deadline, so that the node can catch up on other work. */
-const REST_MS = 50;
-const REST_TIMER = 'actor rest';
+/** Messages that arrive this soon after a takeover may have been delivered by the previous owner, too. */
+const TAKEOVER_MS = 5000;
 
 /**
  * Runs durable actors and commits their results for one epoch (a Raft leader's term, or a PostgreSQL worker's session).
@@ -51,7 +50,8 @@ const REST_TIMER = 'actor rest';
  * per event.
  *
  * A step's side effects (responses, invocations and messages) are released only after it commits. When the epoch ends,
- * the owner is closed and its uncommitted state is discarded. The `owner-*.ts` files produce the jobs that it runs.
+ * the owner is closed and its uncommitted state is discarded. The `owner-*.ts` files produce and schedule its jobs.
+ * It runs no user code itself: the executor does that.
  */
 export class Owner {
   readonly #store: ActorStore;
@@ -63,28 +63,30 @@ export class Owner {
   readonly #migration: MigrationPass;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
+  readonly #attempts: StepAttempts;
+  readonly #turns: Turns;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
   readonly #unreadable = new Set<string>();
+  /** The messages of the executor that `work` has not handled yet. */
+  #inbox: (ActorReport | Loss)[] = [];
+  /** The writes that `work` has not sent to the store yet. */
+  #unsent: Pending[] = [];
   #pending = 0;
   #pendingBytes = 0;
-  /** A counter that gives each `StepContext` a unique token. */
-  #steps = 0;
-  /**
-   * Events that user code sent asynchronously. The sandbox can interrupt user code at any point, so the events are only
-   * buffered here. `work` later adds them to the job queue, outside the sandbox.
-   */
-  readonly #laterEvents: { readonly name: string; readonly cause: Cause }[] = [];
   readonly #notices: Notice[] = [];
+  /** The wall-clock time at which this owner last took actors over. */
+  #takenOverMs: number;
   #isWorking = false;
-  /** True for `REST_MS` after user code misses a deadline. No steps run in that time, so that the node can catch up. */
-  #isResting = false;
-  #isClosed = false;
 
-  constructor(store: ActorStore, host: OwnerHost) {
+  constructor(store: ActorStore, given: OwnerHost) {
+    // `work` looks for further work when it ends, so it needs no wake-up for what happens within it.
+    const host = { ...given, wake: () => (this.#isWorking ? undefined : given.wake()) };
     const queue = new JobQueue(store, host);
+    const epochOf = (name: string) => store.epochOf(name);
     this.#store = store;
     this.#host = host;
     this.#queue = queue;
+    this.#takenOverMs = host.wallMs();
     this.#deduplicator = new Deduplicator({
       submit: (name, op, request) => queue.submit(name, op, request),
       canSubmit: (name) => queue.isBusy(name) || queue.holds(name),
@@ -93,32 +95,51 @@ export class Owner {
     this.#expiry = new ExpirySweeper(store, host, queue);
     this.#migration = new MigrationPass(store, host, queue);
     this.#outbox = new Outbox(store, {
-      deliver: (message) =>
-        queue.submit(message.to, { type: 'message', message, traceparent: message.traceparent }),
-      notify: this.#notifyLater,
+      deliver: (message) => {
+        const { id, to, traceparent } = message;
+        const isRepeat = host.wallMs() < this.#takenOverMs + TAKEOVER_MS && !id.startsWith(`${epochOf(to)}-`);
+        queue.submit(to, { type: 'message', message, traceparent }, undefined, isRepeat);
+      },
+      notify: (notice) => this.#notices.push(notice),
     });
     this.#invocations = new Invocations({
       ...host,
-      epochOf: (name) => store.epochOf(name),
+      epochOf,
       holds: (name) => queue.holds(name),
       submit: (name, cause) => queue.submit(name, cause),
-      context: (name) => this.#createContext(name),
+    });
+    this.#attempts = new StepAttempts(store, queue, {
+      fingerprint: host.types.fingerprint,
+      record: (...record) => this.#record(...record),
+    });
+    this.#turns = new Turns({
+      ...host,
+      queue,
+      outbox: this.#outbox,
+      attempts: this.#attempts,
+      epochOf,
+      takenOverMs: () => this.#takenOverMs,
+      complete: (job, cause, result) => this.#complete(job, cause, result),
+    });
+    host.executor.attach((message) => {
+      this.#inbox.push(message);
+      host.wake();
     });
     store.scan((names, arrivals) => {
       this.#invocations.recover(names);
       this.#outbox.add(arrivals);
     });
-    this.pollTimers();
+    this.#timers.pollAt(this.#takenOverMs);
     this.#expiry.start();
     this.#migration.start();
   }
 
   /** Whether every submitted job has finished and been committed. */
   get isIdle(): boolean {
-    return this.#queue.isIdle;
+    return this.#queue.isIdle && this.#inbox.length === 0;
   }
 
-  /** The number of jobs that are queued and ready to run. */
+  /** The number of actors that wait for their turn. */
   get queued(): number {
     return this.#queue.length;
   }
@@ -143,26 +164,45 @@ export class Owner {
    * Executes a client request. A retry with the same idempotency key returns the original response and has no effect.
    * @param idempotencyKey null if the request will never be retried
    * @param reply called after the commit. It is never called if this owner is closed first
+   * @param startByMs the request is refused if its step has not started by this wall-clock time
    */
-  request(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply): void {
-    this.#deduplicator.admit(op, idempotencyKey, reply);
+  request(
+    op: ActorOperation,
+    idempotencyKey: IdempotencyKey | null,
+    reply: Reply,
+    startByMs = Number.POSITIVE_INFINITY,
+  ): void {
+    this.#deduplicator.admit(op, idempotencyKey, reply, startByMs);
   }
 
   /**
-   * Starts and stops invocations, runs the next batch of steps, and sends their results to the store.
-   * @param limit the maximum number of steps to run
+   * Takes the executor's reports, gives it the next steps, and sends the results to the store.
+   * @param limit the maximum number of actors that get a turn
    */
   work(limit = MAX_BATCH): void {
-    if (this.#isResting) return;
+    const { executor, notify, wake } = this.#host;
     this.#isWorking = true;
-    if (!this.#invocations.work()) this.#rest();
-    for (const { name, cause } of this.#laterEvents.splice(0)) this.#queue.submit(name, cause);
-    if (!this.#isResting && this.#canRunBatch()) this.#commit(this.#runBatch(limit));
+    this.#readInbox();
+    this.#invocations.work();
+    if (this.#hasRoom) this.#turns.run(limit);
+    executor.flush();
+    // An executor in this process has answered already.
+    this.#readInbox();
+    this.#commit();
+    executor.flush();
     this.#isWorking = false;
-    let lines = 0;
-    for (const notice of this.#notices.splice(0))
-      if (notice.kind !== 'actor log' || ++lines <= MAX_BATCH) this.#host.notify(notice);
-    if (this.#laterEvents.length > 0 || this.#invocations.hasWork || this.#canRunBatch()) this.#host.wake();
+    for (const notice of this.#notices.splice(0)) notify(notice);
+    const hasTurns = this.#hasRoom && limit > 0 && this.#turns.hasWork;
+    if (hasTurns || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
+  }
+
+  /**
+   * Prepares to hand actors over: their running promises may finish, and their new ones wait for the next owner. Each
+   * call replaces the previous one.
+   * @returns whether promises of those actors still run
+   */
+  windDown(isLeaving: (name: string) => boolean): boolean {
+    return this.#invocations.windDown(isLeaving);
   }
 
   /**
@@ -192,182 +232,123 @@ export class Owner {
     this.#outbox.retain((name) => this.#queue.holds(name));
   }
 
-  /** Schedules an immediate poll of the store for due timers. */
-  pollTimers(): void {
-    this.#timers.pollAt(this.#host.wallMs());
+  /** Starts the work of further actors that this process has taken over. */
+  adopt(): void {
+    this.#takenOverMs = this.#host.wallMs();
+    this.#timers.pollAt(this.#takenOverMs);
   }
 
-  /**
-   * Shuts this owner down. To stop the running invocations, the caller must keep calling `work` on the returned object
-   * until its `hasWork` is false.
-   */
-  close(): Pick<Invocations, 'work' | 'hasWork'> {
-    this.#isClosed = true;
+  /** Shuts this owner down, and has the executor stop its invocations. */
+  close(): void {
     this.#timers.stop();
     this.#expiry.stop();
     this.#migration.stop();
-    this.#host.timers.clear(REST_TIMER);
+    this.#turns.stop();
+    this.#queue.stop();
     this.#invocations.close();
-    return this.#invocations;
+    this.#host.executor.detach();
   }
 
-  /** Creates the `StepContext` for one call into user code. */
-  #createContext(name: string): StepContext {
-    this.#steps += 1;
-    const epoch = this.#store.epochOf(name);
-    const token = `${epoch}-${this.#steps.toString(36)}`;
-    return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
+  get #hasRoom(): boolean {
+    return this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
   }
 
-  readonly #notifyLater = (notice: Notice): void => void this.#notices.push(notice);
+  #readInbox(): void {
+    const messages = this.#inbox;
+    if (messages.length > 0) this.#inbox = [];
+    for (const message of messages) {
+      if (message.type === 'steps') this.#turns.onSteps(message.turns);
+      else if (message.type === 'event') this.#submitEvent(message);
+      else if (message.type === 'settled') this.#invocations.onSettled(message);
+      else if (message.type === 'flood')
+        this.#queue.submit(message.name, { type: 'suspend', reason: message.reason });
+      else this.#recover(message);
+    }
+  }
 
-  readonly #log: StepContext['log'] = (name, text) =>
-    this.#notifyLater({ kind: 'actor log', text: `${formatName(name)}: ${text}` });
+  #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
+    const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
+    if (!this.#queue.submit(name, cause, undefined, isRepeat))
+      this.#host.executor.send({ type: 'release', eventId: cause.eventId });
+  }
 
-  /**
-   * Buffers an event that user code sent asynchronously. This function must not update any other state, because it is
-   * called from user code and the sandbox may interrupt it at any point.
-   */
-  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
-    if (this.#isClosed) return;
-    this.#laterEvents.push({ name, cause: { type: 'invocation', from, to, event, traceparent } });
-    if (!this.#isWorking) this.#host.sandbox.as(null, () => this.#host.wake());
-  };
-
-  #rest(): void {
-    this.#isResting = true;
-    this.#host.timers.set(REST_TIMER, REST_MS, () => {
-      this.#isResting = false;
-      this.#host.wake();
+  /** Continues after the end of an executor. A step that has caused the end fails; other code suspends its actor. */
+  #recover(loss: Loss): void {
+    const isStep = this.#turns.onLoss(loss);
+    const guilty = this.#invocations.onLoss(loss);
+    if (isStep || guilty === null || guilty === '') return;
+    const { reason, stack } = loss.ending;
+    this.#queue.submit(guilty, {
+      type: 'suspend',
+      reason: `${formatName(guilty)} fails: ${reason}`,
+      stack,
+      isCertain: true,
     });
   }
 
-  #canRunBatch(): boolean {
-    return this.#queue.length > 0 && this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
+  /** @see AttemptsHost.record */
+  #record(
+    actor: LoadedActor,
+    edit: Edit,
+    idempotencyKey: IdempotencyKey,
+    hash: number,
+    done: () => void,
+  ): void {
+    const startByMs = Number.POSITIVE_INFINITY;
+    const request = { idempotencyKey, hash, ifIndex: undefined, startByMs, storedResult: null, reply: done };
+    const job = this.#queue.createJob(actor, edit, request);
+    this.#turns.runEdit(job);
+    this.#host.wake();
   }
 
-  /**
-   * Runs a batch of jobs in the sandbox. The sandbox can interrupt the loop at any point, so the loop modifies only
-   * local variables, and a job takes effect only once its result has been added to `completed`.
-   */
-  #runBatch(limit: number): readonly CompletedJob[] {
-    const { sandbox } = this.#host;
-    const jobs = this.#queue.peek(limit);
-    const completed: CompletedJob[] = [];
-    const states = new Map<LoadedActor, ActorState>();
-    const holding = new Set<LoadedActor>();
-    const ended = sandbox.run((hasTime) => {
-      for (const job of jobs) {
-        const { actor } = job;
-        const state = states.get(actor) ?? actor;
-        const done = this.#runJob(job, state, holding.has(actor));
-        const { row, emitted, isHeld } = done.result;
-        if (isHeld) holding.add(actor);
-        if (row === null) states.set(actor, { row, index: 0 });
-        else if (row !== undefined) states.set(actor, { row, index: emitted ? null : state.index });
-        completed.push(done);
-        if (!hasTime()) return;
-      }
-    });
-    if (ended !== 'in time') this.#onInterrupted(jobs[completed.length], ended === 'stalled');
-    this.#queue.remove(completed.length);
-    return completed;
+  /** Applies a job's result to the in-memory actor, and queues its write. */
+  #complete(job: Job, cause: JobCause | Edit, given: StepResult | StepReport): void {
+    const { executor, measure } = this.#host;
+    const { actor } = job;
+    const before = actor.row ?? null;
+    const report = 'timeMs' in given ? given : this.#describeResult(actor, cause, given);
+    const result = refuseDuringDeploy(this.#host, actor.name, cause, report);
+    if (job.cause.type === 'due') actor.dueJobs -= 1;
+    if (cause.type === 'recover') this.#invocations.onRecovered();
+    else if (cause.type === 'invocation') executor.send({ type: 'release', eventId: cause.eventId });
+    else if (cause.type === 'timer' && job.fault === null)
+      measure?.({
+        kind: 'timer',
+        actor: actor.name,
+        ms: Math.max(0, result.timeMs - (before?.dueMs as number)),
+      });
+    if (result.row !== undefined) {
+      actor.row = result.row;
+      actor.writes += 1;
+    }
+    if (result.row === null || result.emitted !== undefined) {
+      actor.index = result.row === null ? 0 : null;
+      actor.latest = result;
+    }
+    if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
+    const done = { job, cause, before, result };
+    const change = this.#buildChange(done);
+    if (change === null) return this.#finish(done);
+    const bytes = bytesOf(change);
+    this.#pending += 1;
+    this.#pendingBytes += bytes;
+    this.#unsent.push({ done, change, bytes });
   }
 
-  /**
-   * Handles a job that missed its deadline. The job stays queued. If the process merely stalled, the job is retried (up
-   * to `MAX_STALLS` times); otherwise it is marked to fail in the next batch.
-   */
-  #onInterrupted(job: Job | undefined, hasStalled: boolean): void {
-    const { monitor, sandbox } = this.#host;
-    monitor?.interrupted();
-    this.#rest();
-    if (job === undefined) return;
-    if (hasStalled && job.stalls !== MAX_STALLS) job.stalls = (job.stalls ?? 0) + 1;
-    else
-      job.fault = `it has not returned within its deadline of ${sandbox.deadlineMs} ms; move long work into a promise`;
+  /** Adds to the result of a job that has run in the node what the executor adds to that of a step. */
+  #describeResult({ name, row = null }: LoadedActor, cause: JobCause | Edit, result: StepResult): StepReport {
+    const { types, wallMs } = this.#host;
+    const report: StepReport = { ...result, timeMs: wallMs(), durationMs: 0 };
+    if (result.emitted !== undefined)
+      report.history = buildHistoryStep(types, name, cause as Edit, row, result, report.timeMs);
+    if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause as Edit, row, result);
+    return report;
   }
 
-  /**
-   * Runs one job against the given actor state.
-   * @param isHolding whether an earlier message to this actor was deferred in this batch, so that later ones must wait
-   * too
-   */
-  #runJob(job: Job, { row = null, index }: ActorState, isHolding: boolean): CompletedJob {
-    const { types, sandbox, monitor } = this.#host;
-    const { actor, request, fault = null } = job;
-    const { name } = actor;
-    const context = this.#createContext(name);
-    let { cause } = job;
-    const complete = (result: StepResult): CompletedJob => {
-      const history =
-        result.emitted === undefined
-          ? undefined
-          : buildHistoryStep(types, name, cause, row, result, context.nowMs);
-      return { job, cause, context, before: row, result, history };
-    };
-    if (request !== undefined && request.storedResult !== null) return complete({});
-    if (request?.ifIndex !== undefined && request.ifIndex !== index) {
-      const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
-      return complete({ refusal: { type: 'error', code: ERROR.preconditionFailed, text } });
-    }
-    if (cause.type === 'message' && (isHolding || this.#outbox.isHolding(name)))
-      return complete({ isHeld: true });
-    if (cause.type === 'due') {
-      const timer =
-        row?.dueMs != null && row.dueMs <= cause.untilMs ? parseDetails(row).timers?.[0] : undefined;
-      if (timer === undefined) return complete({});
-      if (fault === null) monitor?.timer(name, context.nowMs - timer.dueMs);
-      cause = { type: 'timer', key: timer.key };
-    }
-    if (cause.type === 'expire') {
-      if (cause.index !== index) return complete({});
-      cause = { type: 'remove' };
-    }
-    if (cause.type === 'attempt' || cause.type === 'suspend')
-      return complete(row === null ? {} : applyEdit(row, cause));
-    const given = cause;
-    const run = (traceparent?: string) => {
-      const own = traceparent === undefined ? context : { ...context, traceparent };
-      const result = sandbox.as(name, () => step(types, name, row, given, own, fault));
-      // If the step sends to a full mailbox, discard its result and rerun it with that error, so that it fails.
-      const full = this.#outbox.checkCapacity(result.sent ?? []);
-      return full === null ? result : step(types, name, row, given, own, full);
-    };
-    const result = monitor === undefined ? run() : monitor.step(name, given, run);
-    return complete(refuseDuringDeploy(this.#host, name, given, result));
-  }
-
-  /** Applies a batch's results to the in-memory actors, and sends the resulting writes to the store. */
-  #commit(batch: readonly CompletedJob[]): void {
-    const pending: Pending[] = [];
-    for (const done of batch) {
-      const { job, cause, result } = done;
-      const { actor } = job;
-      if (job.cause.type === 'due') actor.dueJobs -= 1;
-      else if (cause.type === 'recover') this.#invocations.onRecovered();
-      if (result.row !== undefined) {
-        actor.row = result.row;
-        actor.writes += 1;
-      }
-      if (result.row === null || result.emitted !== undefined) {
-        actor.index = result.row === null ? 0 : null;
-        actor.latest = result;
-      }
-      if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
-      const change = this.#buildChange(done);
-      if (change !== null) pending.push({ done, change, bytes: bytesOf(change) });
-      else {
-        // Restart the invocations of a recovered actor. If it has an uncommitted write, `#onCommitted` restarts them
-        // instead.
-        if (cause.type === 'recover' && result.failure === undefined && actor.writes === 0)
-          this.#invocations.follow(actor.name, actor.row ?? null, {});
-        this.#finish(done);
-      }
-    }
+  #commit(): void {
+    const pending = this.#unsent;
     if (pending.length === 0) return;
-    this.#pending += pending.length;
-    for (const { bytes } of pending) this.#pendingBytes += bytes;
+    this.#unsent = [];
     let next = 0;
     this.#store.commit(
       pending.map(({ change }) => change),
@@ -379,19 +360,12 @@ export class Owner {
    * Builds the write for a completed job, and updates the outbox accordingly. Returns null if there is nothing to
    * write.
    */
-  #buildChange({
-    job: { actor, request },
-    cause,
-    context,
-    before,
-    result,
-    history,
-  }: CompletedJob): ActorChange | null {
+  #buildChange({ job: { actor, request }, cause, result }: CompletedJob): ActorChange | null {
     const { name } = actor;
-    const { row, emitted, sent = [], refusal } = result;
+    const { row, emitted, sent = [], refusal, history, recordedCause, timeMs } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
       name,
-      timeMs: context.nowMs,
+      timeMs,
     };
     // A retried request changes nothing. Commit an empty write anyway, to confirm that we still own the actor.
     if (request !== undefined && request.storedResult !== null) return change;
@@ -401,14 +375,16 @@ export class Owner {
     if (sent.length > 0) change.sent = sent;
     const settled = this.#outbox.settle(name, cause, result);
     if (settled !== null) Object.assign(change, settled);
-    else if (request === undefined && row === undefined) return null;
+    // The invocations of a recovered actor start only when its earlier writes are committed.
+    else if (request === undefined && row === undefined)
+      return cause.type === 'recover' && actor.writes > 0 ? change : null;
     // Do not store a temporary error under the idempotency key, because a retry must execute the request again.
     if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
       const { idempotencyKey, hash } = request;
       const outcome = outcomeWithoutStep(cause, result);
       change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     }
-    if (this.#host.types.environment.recordsCauses) change.cause = encodeCause(cause, before, result);
+    if (recordedCause !== undefined) change.cause = recordedCause;
     return change;
   }
 
@@ -425,7 +401,7 @@ export class Owner {
     if (row !== undefined) {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
-      this.#invocations.follow(name, row, result);
+      this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);
       if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
       if (row !== null && emitted !== undefined)
         this.#host.observer()?.(this.#describeStep(done, row, emitted));
@@ -434,11 +410,14 @@ export class Owner {
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) answerRetry(request, before, index);
     this.#finish(done, change);
-    if (this.#queue.length > 0 || this.#invocations.hasWork) this.#host.wake();
+    if (this.#queue.length > 0) this.#host.wake();
   }
 
   /** Marks a job as finished, and logs its error if it failed. */
-  #finish({ job, cause, result: { failure, row } }: CompletedJob, change?: ActorChange): void {
+  #finish({ job, cause, before, result }: CompletedJob, change?: ActorChange): void {
+    const { failure, row } = result;
+    if (cause.type === 'recover' && failure === undefined && row === undefined)
+      this.#invocations.follow(job.actor.name, before, result, null);
     // A `replace` request with an invalid state is an operator's mistake. The error response already tells the
     // operator, so do not log it as an actor failure.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
@@ -451,6 +430,8 @@ export class Owner {
         text: frames.length === 0 ? text : `${text}; thrown ${frames.join(' ')}`,
       });
     }
+    const isUnsettled = change === undefined || change.kept !== undefined;
+    this.#attempts.finish(job, isUnsettled && job.fault === null);
     this.#outbox.finish(job.actor.name, cause, change);
     this.#queue.finish(job);
   }
@@ -473,7 +454,8 @@ export class Owner {
 }
 
 /** Returns the response to a request that leaves no snapshot to show, and undefined for any other request. */
-function outcomeWithoutStep(cause: Cause | Edit, { refusal, row }: StepResult): Outcome | undefined {
+function outcomeWithoutStep(cause: JobCause | Edit, { refusal, row }: StepResult): Outcome | undefined {
+  if (cause.type === 'attempt' || cause.type === 'suspend') return { type: 'write_ok' };
   const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && row === undefined);
   return refusal ?? (isDeletion ? { type: 'delete_ok' } : undefined);
 }

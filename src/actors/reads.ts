@@ -1,19 +1,14 @@
 import type { ActorRow, OutboxMessage } from '../../machines/durable/changes.ts';
 import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { knowsEvent } from './actor-types.ts';
+import type { JobCause, ShowCall, StepReport } from './executor/protocol.ts';
 import type { OwnerHost } from './ports.ts';
 import { explainActor, explainEvent, splitName } from './record.ts';
-import {
-  type Cause,
-  formatName,
-  type Shown,
-  type StepResult,
-  show,
-  showAsStored,
-  showUnreadable,
-} from './step.ts';
+import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from './step.ts';
 
 /** This file builds the responses to actor reads from committed rows. */
+
+export type Refusal = Extract<Outcome, { type: 'error' }>;
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
 
@@ -35,13 +30,13 @@ export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage
 /**
  * Builds a retryable error for use during a rolling deploy, when a worker with different code may soon own the actor.
  */
-export function buildDeployError(fault: string): Extract<Outcome, { type: 'error' }> {
+export function buildDeployError(fault: string): Refusal {
   const text = `${fault}. Another worker has other code, so repeat the request until the deploy has ended`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
 /** Builds the retryable error for an event that only another process's version of the machine can handle. */
-export function buildUnknownEventError(type: string, event: string): Extract<Outcome, { type: 'error' }> {
+export function buildUnknownEventError(type: string, event: string): Refusal {
   return buildDeployError(`this version of the machine ${type} does not take ${event}`);
 }
 
@@ -49,9 +44,9 @@ export function buildUnknownEventError(type: string, event: string): Extract<Out
 export function refuseDuringDeploy(
   host: Pick<OwnerHost, 'types' | 'hasOtherCode'>,
   name: string,
-  cause: Cause,
-  result: StepResult,
-): StepResult {
+  cause: JobCause | Edit,
+  result: StepReport,
+): StepReport {
   const { refusal, failure, event } = result;
   if (refusal === undefined) return result;
   const [type] = splitName(name);
@@ -63,23 +58,26 @@ export function refuseDuringDeploy(
 }
 
 /**
- * Reads an actor, migrating it in memory to the current machine version. Migrations run in the sandbox, with the same
- * deadline as a step.
+ * Reads an actor. If other code has stored it, the executor migrates it in memory, with the same deadline as a step.
+ * @param done gets an error if the executor cannot answer now. It may be called synchronously
  */
 export function showActor(
-  { types, sandbox, wallMs }: Pick<OwnerHost, 'types' | 'sandbox' | 'wallMs'>,
+  { types, executor }: Pick<OwnerHost, 'types' | 'executor'>,
   name: string,
   row: ActorRow,
-): Shown {
+  done: (shown: Shown | Refusal) => void,
+): void {
   const stored = showAsStored(types, name, row);
-  if (stored !== null) return stored;
-  const context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
-  const reason = `${formatName(name)} cannot be read: its migration has passed its deadline of ${sandbox.deadlineMs} ms`;
-  let shown: Shown | undefined;
-  sandbox.run(() => {
-    shown = sandbox.as(name, () => show(types, name, row, context));
+  if (stored !== null) return done(stored);
+  executor.call<Shown>('show', { name, row } satisfies ShowCall, (returned) => {
+    if (returned.failure === undefined) return done(returned.value);
+    const text = `${formatName(name)} cannot be read: ${returned.failure}`;
+    done(
+      returned.isLost
+        ? { type: 'error', code: ERROR.temporarilyUnavailable, text }
+        : showUnreadable(row, text),
+    );
   });
-  return shown ?? showUnreadable(row, reason);
 }
 
 export function buildReadOutcome(

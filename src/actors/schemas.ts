@@ -61,7 +61,10 @@ export async function validate(schema: StandardSchemaV1, value: unknown): Promis
   if (result.issues === undefined) return result;
   const issues = result.issues.map(({ message, path = [] }) => {
     const keys = Array.from(path, (part) => (typeof part === 'object' ? part.key : part));
-    return { path: keys.map((key) => (typeof key === 'number' ? key : String(key))), message };
+    return {
+      path: keys.map((key) => (typeof key === 'number' ? key : String(key))),
+      message: String(message),
+    };
   });
   return { issues };
 }

@@ -73,7 +73,11 @@ export type Edit =
   | { readonly type: 'expire'; readonly index: number }
   /** Saves the updated attempt counters of invocations. The map is keyed by invocation key. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
-  | { readonly type: 'suspend'; readonly reason: string };
+  /** Suspends an actor that still has invocations. With `isCertain` it suspends any active actor. */
+  | ({ readonly type: 'suspend'; readonly isCertain?: true } & Fault);
+
+/** Why user code has failed without throwing, for example by passing a deadline, and where it was. */
+export type Fault = { readonly reason: string; readonly stack?: string | undefined };
 
 /**
  * The result of a step. No field is set if the step's trigger was out of date, for example a result from an invocation
@@ -131,7 +135,7 @@ const RESTING = new Map(
  * Executes one step of an actor, and returns the result without storing it.
  * @param name the actor's name, as `type/id`
  * @param row the actor's stored row, or null if it does not exist
- * @param fault if set, the step fails with this message without running user code
+ * @param fault if set, the step fails with this fault without running user code
  */
 export function step(
   types: ActorTypes,
@@ -139,7 +143,7 @@ export function step(
   row: ActorRow | null,
   cause: Cause,
   context: StepContext,
-  fault: string | null = null,
+  fault: Fault | null = null,
 ): StepResult {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
@@ -241,7 +245,7 @@ function runMachine(
   resting: Resting,
   cause: Cause,
   context: StepContext,
-  fault: string | null,
+  fault: Fault | null,
 ): MachineRun {
   const instances: LiveActor[] = [];
   const begin = (own: StepContext) =>
@@ -250,7 +254,7 @@ function runMachine(
   let isIgnored = false;
   let isReading = false;
   try {
-    if (fault !== null) throw new Error(fault);
+    if (fault !== null) throw new Error(fault.reason);
     let row = stored;
     if (row === null) {
       // Save the new actor and reload it before delivering its first event. Otherwise the event could mutate the
@@ -311,7 +315,7 @@ function runMachine(
     const stack =
       !isOwn && error instanceof Error && typeof error.stack === 'string'
         ? hideCredentials(error.stack)
-        : undefined;
+        : fault?.stack;
     const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
     return { ended, event, failure: { text, isUnreadable: isReading, stack } };
   } finally {
@@ -589,8 +593,9 @@ export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'ex
   const details = parseDetails(row);
   if (details.suspended !== undefined || details.isPaused) return {};
   if (edit.type === 'suspend') {
-    const failure = { text: edit.reason, isUnreadable: false };
-    return row.needsRecovery ? { ...suspend(row, edit.reason), failure } : {};
+    const { reason, stack, isCertain } = edit;
+    if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return {};
+    return { ...suspend(row, reason, stack), failure: { text: reason, isUnreadable: false, stack } };
   }
   const { children = [] } = details;
   const counted = children.map((child) => {

@@ -9,6 +9,7 @@ import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { fetchTrusting, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
+import { DEFAULTS } from '../server/options.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { formatNumber, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
@@ -452,7 +453,7 @@ async function migrate(session: Session, only?: string, id?: string): Promise<bo
 }
 
 async function checkUpgrade(session: Session, ...files: string[]): Promise<boolean> {
-  const { limit = 20, stepTimeoutMs = 250 } = session.given;
+  const { limit = 20, stepTimeoutMs = DEFAULTS.stepTimeoutMs } = session.given;
   const { loadTypes, checkActors, upgradeText } = await import('./check-upgrade.ts');
   const types = await loadTypes(files);
   const report = await checkActors(session.connection, await typesOf(session), types, {

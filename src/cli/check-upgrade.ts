@@ -1,10 +1,11 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow } from '../../machines/durable/encoding.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
-import type { Sandbox } from '../actors/ports.ts';
+import type { Sandbox } from '../actors/executor/ports.ts';
+import { openSandbox } from '../actors/executor/sandbox.ts';
+import { createIdleContext } from '../actors/live-actor.ts';
 import { nameOf, splitName } from '../actors/record.ts';
 import { explainUnknown, type Shown, show } from '../actors/step.ts';
-import { openSandbox } from '../actors/user-code.ts';
 import { ActorList, type ListedActor } from '../client/actor-list.ts';
 import type { Connection } from '../client/connection.ts';
 import { pagesOf, partOf } from '../client/reads.ts';
@@ -74,7 +75,7 @@ export async function checkActors(
   const progress = new Progress();
   const warn = (actor: string | null, text: string) =>
     void process.stderr.write(`${actor ?? 'the code'}: ${text}\n`);
-  const sandbox = openSandbox({ deadlineMs: options.stepTimeoutMs, warn, ownsProcess: false });
+  const sandbox = openSandbox({ stepTimeoutMs: options.stepTimeoutMs, warn, ownsProcess: false });
   const check = new Check(types, sandbox, options.ids);
   // With a limit, the client asks for the longest pages.
   const all = { limit: Number.MAX_SAFE_INTEGER };
@@ -111,7 +112,7 @@ class Check {
   wouldKeepEvents = false;
   readonly #types: ActorTypes;
   readonly #sandbox: Sandbox;
-  readonly #context = { nowMs: wallMs(), epoch: '', token: 'read', log() {}, sendLater() {} };
+  readonly #context = createIdleContext(wallMs());
   /** The messages for children, by their receivers. Only the stored receiver tells which machine a child has. */
   readonly #forChildren = new Map<string, OutboxMessage[]>();
   #overdue = 0;
@@ -142,22 +143,18 @@ class Check {
     const sandbox = this.#sandbox;
     const context = this.#context;
     const problems: Pick<Shown, 'fault' | 'dropped'>[] = [];
-    let stalledAt = -1;
     while (problems.length < page.length && !this.isCutOff) {
-      const ended = sandbox.run((hasTime) => {
+      const fault = sandbox.limit(() => {
         for (const { id, stored } of page.slice(problems.length)) {
-          const name = nameOf(type, id);
-          problems.push(sandbox.as(name, () => show(this.#types, name, decodeRow(stored), context)));
-          if (!hasTime()) return;
+          const actor = nameOf(type, id);
+          problems.push(
+            sandbox.as({ actor, id: 0 }, () => show(this.#types, actor, decodeRow(stored), context)),
+          );
         }
       });
-      if (ended === 'in time' || problems.length === page.length) continue;
-      // A busy machine is not the fault of the code.
-      if (ended === 'stalled' && stalledAt !== problems.length) stalledAt = problems.length;
-      else {
-        problems.push({ fault: `its migration has passed its deadline of ${sandbox.deadlineMs} ms` });
-        this.#overdue += 1;
-      }
+      if (fault === null) continue;
+      problems.push({ fault: `its migration is too slow: ${fault.reason}` });
+      this.#overdue += 1;
     }
     this.checked += problems.length;
     for (const [index, { fault, dropped = [] }] of problems.entries()) {
@@ -172,7 +169,7 @@ class Check {
   #checkMessage(message: OutboxMessage, receiver: EncodedRow | null): void {
     const explain = () =>
       explainUnknown(this.#types, message, receiver && decodeRow(receiver), this.#context);
-    const reason = this.#sandbox.as(message.to, explain);
+    const reason = this.#sandbox.as({ actor: message.to, id: 0 }, explain);
     if (reason === undefined) return;
     // An event that is undelivered already is no effect of this deploy, so it must not hold the deploy up.
     this.wouldKeepEvents ||= !message.isUndelivered;

@@ -1,12 +1,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { Session } from 'node:inspector';
-import { createRequire } from 'node:module';
-import { isAbsolute } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { sleep } from '../host/clock.ts';
 import { requestJson } from '../host/request-json.ts';
 import { isToken } from '../host/token.ts';
+import { UNLIMITED } from '../server/authorization.ts';
+import type { HostAndPort } from '../transport/sockets.ts';
 import { isUsageError } from '../util/usage.ts';
 import { serveCommand } from './serve.ts';
 
@@ -25,6 +23,9 @@ export type Code = {
   readonly problem?: undefined;
 };
 export type Loaded = Code | { readonly problem: string };
+
+/** Tells the child to serve. `inspector` is the address at which its executor waits for a debugger. */
+type Start = { readonly inspector: HostAndPort | null };
 
 const READY_POLL_MS = 20;
 
@@ -57,9 +58,9 @@ export class DevNode {
   }
 
   /** Lets the node serve. Resolves with its address when it is ready; with null if it has ended, and has said why. */
-  async start(): Promise<string | null> {
+  async start(inspector: Start['inspector']): Promise<string | null> {
     this.#isStarted = true;
-    this.#child.send('start');
+    this.#child.send({ inspector } satisfies Start);
     const url = await this.#next<string>();
     while (typeof url === 'string' && !this.#hasEnded) {
       if ((await requestJson(`${url}/ready`).catch(() => null))?.status === 200) return url;
@@ -68,7 +69,7 @@ export class DevNode {
     return null;
   }
 
-  /** Lets the node finish its open requests. One whose code blocks it is killed, which loses nothing. */
+  /** Lets the node finish its open requests. One that takes too long is killed, which loses nothing. */
   async stop(): Promise<void> {
     this.#child.kill(this.#isStarted ? 'SIGTERM' : 'SIGKILL');
     const waiting = new AbortController();
@@ -95,13 +96,17 @@ export async function runDevNode(args: readonly string[]): Promise<number> {
   let isLoaded = false;
   try {
     return await serveCommand(args, {
-      async onLoaded({ names, authorize }) {
+      async onLoaded({ types, modules, hook, inspect }) {
         isLoaded = true;
-        const code = { types: names, files: loadedFiles(), hasHook: authorize !== undefined };
-        await Promise.all([once(process, 'message'), tell(code)]);
+        const code = { types: types.names, files: modules, hasHook: hook !== null };
+        const [[start]] = await Promise.all([once(process, 'message'), tell(code)]);
+        // The previous node has stopped by now, so its port is free.
+        const { inspector } = start as Start;
+        if (inspector !== null) inspect(inspector);
       },
       onListening: (url) => void tell(url),
-      wrap: (authorize) => (request) => isToken(request.headers.authorization, bearer) || authorize(request),
+      wrap: (hook) => async (call, host) =>
+        isToken(call.headers.authorization, bearer) ? UNLIMITED : hook(call, host),
       // Of the routine lines, only the `log` actions of machines remain.
       filter: (log) => ({ ...log, info: (text, fields) => fields?.type && log.info(text, fields) }),
     });
@@ -110,20 +115,4 @@ export async function runDevNode(args: readonly string[]): Promise<number> {
     await tell({ problem: `${error.message}; ${error.hint}` });
     return 2;
   }
-}
-
-/** The files of all loaded modules outside of packages. Node lists its ES modules only for a debugger. */
-function loadedFiles(): readonly string[] {
-  const files = new Set(Object.keys(createRequire(import.meta.url).cache));
-  const session = new Session();
-  session.connect();
-  session.on('Debugger.scriptParsed', ({ params: { url } }) =>
-    files.add(url.startsWith('file:') ? fileURLToPath(url) : url),
-  );
-  session.post('Debugger.enable');
-  session.disconnect();
-  const own = fileURLToPath(new URL('.', import.meta.url));
-  return [...files].filter(
-    (file) => isAbsolute(file) && !file.includes('node_modules') && !file.startsWith(own),
-  );
 }

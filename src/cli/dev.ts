@@ -19,13 +19,18 @@ import { openBrowser } from '../host/browser.ts';
 import { monotonicMs } from '../host/clock.ts';
 import { newToken } from '../host/token.ts';
 import { DEFAULTS } from '../server/options.ts';
-import { formatHostAndPort } from '../transport/sockets.ts';
+import { formatHostAndPort, type HostAndPort } from '../transport/sockets.ts';
 import { formatMs, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { command, flagOf, parse, repeated } from './command.ts';
 import { CHILD, type Code, DevNode, type Loaded, runDevNode } from './dev-node.ts';
 import { readServeOptions } from './serve.ts';
 import { untilInterrupted } from './terminal.ts';
+
+/** The default address of Node's inspector, where editors and Chrome look for it. */
+const INSPECTOR = { host: '127.0.0.1', port: 9229 } as const;
+/** A reload should not wait long for promises. They run again under the new code. */
+const STOP_TIMEOUT_MS = 1000;
 
 const DEV = command(
   'dev',
@@ -44,6 +49,10 @@ const DEV = command(
     repeated,
   )
   .option('--allow-host <name>', 'names under which the node may be reached; may be repeated', repeated)
+  .option(
+    '--inspect',
+    `let a debugger reach your code, at ${formatHostAndPort(INSPECTOR)}; time at a breakpoint does not count`,
+  )
   .option('--open', 'open the console in your browser')
   .addHelpText(
     'after',
@@ -62,7 +71,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
   if (process.env[CHILD] !== undefined) return runDevNode(args);
   const given = parse(DEV, args);
   if (given === null) return 0;
-  const { operands, http, open, ...passed } = given;
+  const { operands, http, open, inspect, ...passed } = given;
   const [files] = operands;
   const nodeArgs = Object.entries({ ...passed, actors: files }).flatMap(([name, value]) =>
     [value].flat().map((one) => `${flagOf(name)}=${one}`),
@@ -73,7 +82,11 @@ export async function devCommand(args: readonly string[]): Promise<number> {
   if (missing !== undefined)
     throw new UsageError(`there is no file "${missing}"`, `looked for ${resolve(missing)}`);
 
-  const reloader = new Reloader([...nodeArgs, '--http=127.0.0.1:0'], files);
+  const reloader = new Reloader(
+    [...nodeArgs, '--http=127.0.0.1:0', `--stop-timeout-ms=${STOP_TIMEOUT_MS}`],
+    files,
+    inspect ? INSPECTOR : null,
+  );
   const server = createServer((asked, answer) => void forward(reloader, asked, answer));
   await once(server.listen(options.http.port, options.http.host), 'listening').catch((error: Error) => {
     throw new UsageError(`--http ${http}: ${error.message}`, 'choose another address');
@@ -107,6 +120,7 @@ class Reloader {
   problem: string | null = null;
   readonly #args: readonly string[];
   readonly #entries: readonly string[];
+  readonly #inspector: HostAndPort | null;
   readonly #saves = new Subject<void>();
   readonly #nodes = new Set<DevNode>();
   readonly #watchers = new Map<string, FSWatcher>();
@@ -118,7 +132,8 @@ class Reloader {
   #current: DevNode | null = null;
   #isStopped = false;
 
-  constructor(args: readonly string[], entries: readonly string[]) {
+  constructor(args: readonly string[], entries: readonly string[], inspector: HostAndPort | null) {
+    this.#inspector = inspector;
     this.#args = args;
     this.#entries = entries.map((file) => resolve(file));
   }
@@ -211,7 +226,7 @@ class Reloader {
     const old = this.#current;
     this.#current = null;
     await old?.stop();
-    const url = await node.start();
+    const url = await node.start(this.#inspector);
     if (url !== null) [this.#current, this.problem] = [node, null];
     if (url === null && old !== null && !this.#isStopped)
       this.#lose('the node has not started; save the file to try again');

@@ -3,10 +3,10 @@ import { MODES } from '../../machines/conflict-store/operations.ts';
 import { ActorTypes } from '../actors/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
-import type { Authorize } from '../server/authorization.ts';
-import { loadMachines } from '../server/load-machines.ts';
+import type { Hook } from '../server/authorization.ts';
+import { type Debuggable, runInChildProcess, runInProcess } from '../server/executor/user-code.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
-import type { Serving } from '../server/running-node.ts';
+import type { Serving, UserCode } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';
 import { UsageError } from '../util/usage.ts';
 import { choice, command, flagOf, number, parse, RARE, repeated } from './command.ts';
@@ -122,8 +122,19 @@ const SERVE = command(
   .option('--heartbeat-ms <n>', 'interval between heartbeats of the leader', amount, DEFAULTS.heartbeatMs)
   .option(
     '--step-timeout-ms <n>',
-    'deadline for one step of an actor; at most 3/4 of the election timeout (default: 5/8 of it, 250)',
+    `deadline for one step of an actor (default: ${DEFAULTS.stepTimeoutMs})`,
     amount,
+  )
+  .option(
+    '--executor-timeout-ms <n>',
+    `longest time for which an actor's code, such as a promise, may hold the executor's thread (default: ${DEFAULTS.executorTimeoutMs})`,
+    amount,
+  )
+  .option(
+    '--stop-timeout-ms <n>',
+    'longest wait for running promises at a planned stop',
+    amount,
+    DEFAULTS.stopTimeoutMs,
   )
   .option('--max-promises <n>', 'most promises of actors that run at once', amount, DEFAULTS.maxPromises)
   .addHelpText(
@@ -218,12 +229,12 @@ function argument(name: string, value: string): string[] {
 /** What `actorum dev` adds to its node. */
 export type Supervisor = {
   /** Called when the machines are loaded. The node starts when it resolves. */
-  onLoaded(types: ActorTypes): Promise<void>;
+  onLoaded(code: UserCode & Debuggable): Promise<void>;
   /** Called in place of the welcome, when the node listens. */
   onListening(url: string): void;
   filter(log: Logger): Logger;
   /** Returns what takes the place of the application's hook. */
-  wrap(authorize: Authorize): Authorize;
+  wrap(hook: Hook): Hook;
 };
 
 /** Runs a node until SIGTERM or SIGINT. Resolves with the exit code. */
@@ -233,14 +244,10 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   tuneHeap(options.actors.length > 0 ? 'actors' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
-  const machines = (await loadMachines(options.actors)).map((one) =>
-    supervisor && one.authorize ? { ...one, authorize: supervisor.wrap(one.authorize as Authorize) } : one,
-  );
-  const types = new ActorTypes(machines);
-  await supervisor?.onLoaded(types);
-  const serving = await serve(options, types, log);
+  const userCode = await openCode(options, log, supervisor);
+  const serving = await serve(options, userCode, log);
   if (serving === null) return 1;
-  if (supervisor === undefined) void printWelcome(options, serving);
+  if (supervisor === undefined) void printWelcome(options, serving, userCode);
   else supervisor.onListening(serving.url);
   const code = await new Promise<number>((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
@@ -260,8 +267,20 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   return code;
 }
 
+async function openCode(
+  options: ServeOptions & { readonly actors: readonly string[] },
+  log: Logger,
+  supervisor?: Supervisor,
+): Promise<UserCode> {
+  if (options.actors.length === 0) return runInProcess(new ActorTypes([]), options);
+  const code = await runInChildProcess(options.actors, options, log, supervisor !== undefined);
+  if (supervisor === undefined) return code;
+  await supervisor.onLoaded(code);
+  return { ...code, hook: code.hook && supervisor.wrap(code.hook) };
+}
+
 /** Prints what to try next, as soon as the node can serve requests. */
-async function printWelcome(options: ServeOptions, serving: Serving): Promise<void> {
+async function printWelcome(options: ServeOptions, serving: Serving, { hook }: UserCode): Promise<void> {
   const { id, tokens, isOpen, tls } = options;
   const { node, url, store } = serving;
   const others = node?.status().membership.voters.filter((name) => name !== id) ?? [];
@@ -284,7 +303,7 @@ Try:${actors}${options.postgres === null ? keys : `\n  ${curl} ${url}/members`}
 
 Ctrl-C stops it.
 `);
-  if (tokens === null && serving.actors.types.authorize === undefined) {
+  if (tokens === null && hook === null) {
     const who = isOpen ? 'Everybody who reaches this address' : 'Every user of this machine';
     process.stdout.write(`\n${who} can read and write: --token-file restricts that.\n`);
   }

@@ -24,6 +24,11 @@ export function playPageFile(): string {
   return join(packageRoot(), 'dist/play/index.html');
 }
 
+/** A built module that runs in a process or thread of its own, such as `executor`. */
+export function builtModuleFile(name: string): string {
+  return join(packageRoot(), `dist/${name}.js`);
+}
+
 /** The built page of the console, compressed with gzip. */
 export function consolePageFile(): string {
   return join(packageRoot(), 'dist/console.html.gz');

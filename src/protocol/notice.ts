@@ -11,6 +11,7 @@ export type Notice = {
     | 'foreign message'
     | 'unreadable message'
     | 'failed actor'
+    | 'executor'
     | 'undelivered event'
     | 'actor log'
     | 'clock skew';

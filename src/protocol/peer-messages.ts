@@ -218,7 +218,8 @@ function hasValidConditions({ ifIndex, once }: Fields): boolean {
 function isOwnerRequest(value: unknown, src: string): boolean {
   if (!isFields(value) || !isOrigin(value.origin) || value.origin.node !== src) return false;
   const { op } = value;
-  if (!isCount(value.number) || !isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
+  if (!isCount(value.number) || !isCount(value.ageMs)) return false;
+  if (!isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
   if (op.type === 'send') return isText(op.event);
   if (op.type === 'create') return isText(op.input ?? '');
   if (op.type === 'fire') return isText(op.timer ?? '');

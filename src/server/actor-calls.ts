@@ -11,10 +11,11 @@ import { type ActorType, knowsEvent } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
 import { buildUnknownEventError } from '../actors/reads.ts';
 import { answerText, nameOf } from '../actors/record.ts';
-import { type Schemas, type Validated, validate, validateEvent } from '../actors/schemas.ts';
+import type { Issue } from '../actors/schemas.ts';
 import { isFields } from '../protocol/values.ts';
 import type { Question } from './authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from './disclosure.ts';
+import { callExecutor, type Validation } from './executor/calls.ts';
 import { checkKey, scopeNumberedKey } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 
@@ -53,16 +54,17 @@ export async function callActor(
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
-  let call = type.schemas === null ? given : await validateCall(actors, type, given);
-  const field = call.type === 'send' ? 'event' : call.type === 'replace' ? 'state' : 'input';
-  const text = field in call ? encodeField(actors, call[field as keyof ActorCall], field) : null;
-  if (ask !== null) await ask(buildQuestion(call));
+  const field = given.type === 'send' ? 'event' : given.type === 'replace' ? 'state' : 'input';
+  const encoded = field in given ? encodeField(actors, given[field as keyof ActorCall], field) : null;
+  const parsed = type.schemas === null ? null : await validateCall(actors, type, given, encoded);
+  const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
+  let call = given;
+  if (ask !== null) await ask(buildQuestion(call, text));
   if (ask !== null && call.once !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
     call = { ...call, once: encodeIdempotencyKey(key) };
   }
-  if (call.type === 'send' && type.schemas?.input !== undefined && !type.isExplicit)
-    await checkImplicitInput(actors, type.schemas.input, call);
+  if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
   const op =
     call.type === 'send'
       ? withConditions(
@@ -80,11 +82,11 @@ export async function callActor(
   return { index, ...(await showOutcome(read, index, outcome)) };
 }
 
-function buildQuestion(call: ActorCall): Question {
+/** @param text the call's encoded event or input */
+function buildQuestion(call: ActorCall, text: string | null): Question {
   const { actor: type, id } = call;
-  if (call.type === 'send') return { action: 'send', type, id, event: call.event as AnyEventObject };
-  if (call.type === 'create')
-    return { action: 'create', type, id, input: 'input' in call ? call.input : { id } };
+  if (call.type === 'send') return { action: 'send', type, id, event: text as string };
+  if (call.type === 'create') return { action: 'create', type, id, input: text ?? JSON.stringify({ id }) };
   return { action: call.type === 'remove' ? 'delete' : call.type, type, id };
 }
 
@@ -167,50 +169,55 @@ async function readOrFail(actors: ActorService, type: string, id: string, seen: 
 }
 
 /**
- * Validates the call's event or input against the machine's schema. Returns the call with the parsed value.
+ * Validates the call's event or input against the machine's schema. The schema runs in the executor.
  * @throws HttpError 400 if the value is invalid; 503 if, during a rolling deploy, another version of the machine may
  *   know the event type
  */
 async function validateCall(
   actors: ActorService,
-  { schemas, machine }: ActorType,
+  { machine }: ActorType,
   call: ActorCall,
-): Promise<ActorCall> {
-  const { input, events } = schemas as Schemas;
-  if (call.type === 'create' && input !== undefined)
-    return {
-      ...call,
-      input: requireValid(await validate(input, 'input' in call ? call.input : { id: call.id }), 'input'),
-    };
-  if (call.type !== 'send' || events === undefined) return call;
-  const given = call.event as AnyEventObject;
-  const result = await validateEvent(events, given);
-  if (result.issues !== undefined && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, given.type))
-    throw unavailable(buildUnknownEventError(call.actor, given.type).text);
-  const event = requireValid(result, 'event');
-  checkEvent(event);
-  return { ...call, event };
+  text: string | null,
+): Promise<Validation | null> {
+  if (call.type !== 'create' && call.type !== 'send') return null;
+  const field = call.type === 'send' ? 'event' : 'input';
+  const returned = await callExecutor(actors.executor, 'validate', {
+    type: call.actor,
+    id: call.id,
+    field,
+    text,
+  });
+  if (returned.failure !== undefined)
+    throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], field);
+  const { issues } = returned.value;
+  if (issues === undefined) return returned.value;
+  const event = call.type === 'send' ? (call.event as AnyEventObject).type : null;
+  if (event !== null && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, event))
+    throw unavailable(buildUnknownEventError(call.actor, event).text);
+  throw buildInvalid(issues, field);
 }
 
 /**
  * Throws if an event would create its target actor with invalid input. Sending an event to an actor that does not exist
- * creates that actor with the input `{ id }`, which the machine's input schema may reject.
+ * creates that actor with the input `{ id }`, in which the machine's input schema has found these issues.
  */
-async function checkImplicitInput(
+async function refuseImplicitInput(
   actors: ActorService,
-  schema: NonNullable<Schemas['input']>,
   { actor, id }: ActorCall,
+  issues: readonly Issue[],
 ): Promise<void> {
-  const result = await validate(schema, { id });
-  if (result.issues !== undefined && (await readOrFail(actors, actor, id, null)).view === null)
-    requireValid(result, 'input', `${actor} ${id} does not exist; create it with PUT and an input, because `);
+  if ((await readOrFail(actors, actor, id, null)).view !== null) return;
+  throw buildInvalid(
+    issues,
+    'input',
+    `${actor} ${id} does not exist; create it with PUT and an input, because `,
+  );
 }
 
-function requireValid(result: Validated, name: string, before = ''): unknown {
-  if (result.issues === undefined) return result.value;
-  const issues = result.issues.slice(0, MAX_ISSUES);
+function buildInvalid(all: readonly Issue[], name: string, before = ''): HttpError {
+  const issues = all.slice(0, MAX_ISSUES);
   const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
-  throw new HttpError(
+  return new HttpError(
     400,
     ERROR.malformedRequest,
     before + text.slice(0, 2000),
@@ -248,6 +255,10 @@ function encodeField(actors: ActorService, value: unknown, field: string): strin
   } catch (error) {
     throw malformed((error as Error).message);
   }
+  return checkLength(text, field);
+}
+
+function checkLength(text: string, field: string): string {
   if (text.length <= MAX_EVENT_LENGTH) return text;
   const problem = `the ${field} has ${text.length} characters; at most ${MAX_EVENT_LENGTH} are allowed`;
   throw new HttpError(413, ERROR.malformedRequest, problem);

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { AnyEventObject, StateValue } from 'xstate';
 import { ERROR } from '../../machines/operations.ts';
 import { HttpError } from '../actors/errors.ts';
-import { describeError } from '../actors/values.ts';
+import { type Codec, describeError } from '../actors/values.ts';
 import { revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 
@@ -17,7 +17,7 @@ export type AuthorizedSnapshot = {
   readonly context: AnyEventObject['context'];
 };
 
-/** An action that a client requests, and its target. The `authorize` hook allows or denies it. */
+/** An action that a client requests, and its target. The `authorize` hook allows or denies it. Values are encoded by `Codec`. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
       | {
@@ -33,8 +33,8 @@ export type Question =
             | 'discard'
             | 'migrate';
         }
-      | { readonly action: 'send'; readonly event: AnyEventObject }
-      | { readonly action: 'create'; readonly input: unknown }
+      | { readonly action: 'send'; readonly event: string }
+      | { readonly action: 'create'; readonly input: string }
     ))
   | { readonly action: 'list' | 'count'; readonly type: string }
   | { readonly action: 'kv.read' | 'kv.write' | 'kv.list'; readonly key: string }
@@ -55,7 +55,8 @@ export type AccessRequest = {
   readonly headers: IncomingHttpHeaders;
   /**
    * The Node.js request, including any properties added by your middleware. All calls in one `POST /batch` request
-   * share this object.
+   * share this object. A hook that a module exports runs in another process, and gets a copy with only `method`, `url`,
+   * `headers` and `socket.remoteAddress`.
    */
   readonly request: IncomingMessage;
   /** The rights that the token file grants to the client's bearer token; null if the token is missing or unknown. */
@@ -145,10 +146,18 @@ export type Ask = (question: Question, snapshot?: string | null) => Promise<Gran
 /** Actions whose responses cannot be redacted. For these, a `Limited` result from the hook counts as a denial. */
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
+/** An `authorize` hook in this process or in another one. @throws HttpError if `host.read` throws one */
+export type Hook = (call: HookCall, host: HookHost) => Promise<HookResult>;
+
+/** @param codec decodes events and inputs for the hook */
+export function createHook(authorize: Authorize, codec: Codec): Hook {
+  return (call, host) => runHook(authorize, codec, call, host);
+}
+
 /** Returns a function that calls the `authorize` hook for one client's request. */
-export function bindHook(hook: Authorize, token: HookCall['token'], host: HookHost): Ask {
+export function bindHook(hook: Hook, token: HookCall['token'], host: HookHost): Ask {
   return async (question, snapshot = null) => {
-    const result = await runHook(hook, { question, snapshot, token, headers: host.request.headers }, host);
+    const result = await hook({ question, snapshot, token, headers: host.request.headers }, host);
     if ('deny' in result) throw denied(result.deny, result.status);
     if ('stack' in result) throw hookFailed(result.stack);
     return result;
@@ -159,7 +168,12 @@ export function bindHook(hook: Authorize, token: HookCall['token'], host: HookHo
  * Runs the hook, and the `context` function that it returns. No other function runs code of the hook.
  * @throws HttpError if `host.read` throws one
  */
-async function runHook(hook: Authorize, call: HookCall, { request, read }: HookHost): Promise<HookResult> {
+async function runHook(
+  hook: Authorize,
+  codec: Codec,
+  call: HookCall,
+  { request, read }: HookHost,
+): Promise<HookResult> {
   const { question, headers, token } = call;
   let dependsOnActor = false;
   const snapshot = async () => {
@@ -172,7 +186,7 @@ async function runHook(hook: Authorize, call: HookCall, { request, read }: HookH
     status: 403,
   } as const;
   try {
-    const verdict = await hook({ ...question, headers, token, request, snapshot });
+    const verdict = await hook({ ...decodeQuestion(question, codec), headers, token, request, snapshot });
     if (verdict === true) return { limit: null, dependsOnActor };
     if (!isFields(verdict)) return refusal;
     if ('deny' in verdict) return { deny: String(verdict.deny), status: verdict.status === 401 ? 401 : 403 };
@@ -185,6 +199,15 @@ async function runHook(hook: Authorize, call: HookCall, { request, read }: HookH
     if (error instanceof HttpError) throw error;
     return { stack: (error instanceof Error && error.stack) || describeError(error) };
   }
+}
+
+function decodeQuestion(
+  question: Question,
+  codec: Codec,
+): Omit<AccessRequest, 'headers' | 'request' | 'token' | 'snapshot'> {
+  if (question.action === 'send')
+    return { ...question, event: codec.decode(question.event) as AnyEventObject };
+  return question.action === 'create' ? { ...question, input: codec.decode(question.input) } : question;
 }
 
 function parseSnapshot(text: string): AuthorizedSnapshot {

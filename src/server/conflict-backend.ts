@@ -1,11 +1,11 @@
 import type { ActorService } from '../actors/actor-service.ts';
-import { ActorTypes } from '../actors/actor-types.ts';
 import { notSupported, unavailable } from '../actors/errors.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { addConflictRoutes } from './conflict-routes.ts';
 import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
 import { conflictOperations } from './route-schemas.ts';
+import type { UserCode } from './running-node.ts';
 import { addTraceRoute } from './trace-route.ts';
 
 const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --workload for those';
@@ -30,10 +30,11 @@ const REFUSED_ROUTES = {
 const refusing = (text: string) => () => Promise.reject(notSupported(text));
 
 /** Adapts a node of the conflict store to the HTTP server. */
-export function conflictBackend(node: ConflictNode): OpenBackend {
+export function conflictBackend(node: ConflictNode, { types, executor }: UserCode): OpenBackend {
   const refuse = refusing(NO_ACTORS);
   const actors: ActorService = {
-    types: new ActorTypes([]),
+    types,
+    executor,
     hasElsewhere: refuse,
     request: refuse,
     read: refuse,

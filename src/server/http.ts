@@ -15,9 +15,10 @@ import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { type AccessOptions, checkToken, createOriginCheck, createRateLimit, findRights } from './access.ts';
 import { readView } from './actor-calls.ts';
-import { type Authorize, bindHook } from './authorization.ts';
+import { bindHook, type Hook } from './authorization.ts';
 import { addBatchRoute } from './batch-route.ts';
 import { addConsoleRoutes } from './console-routes.ts';
+import { callExecutor } from './executor/calls.ts';
 import { wantsEvents } from './headers.ts';
 import { createMetrics } from './metrics.ts';
 import { OpenResponses } from './open-responses.ts';
@@ -40,8 +41,8 @@ export type HttpOptions = {
   readonly hosts?: readonly string[];
   /** The origins that may make cross-origin (CORS) requests to this node. */
   readonly origins?: readonly string[];
-  /** Overrides the `authorize` hook that the actor modules export. */
-  readonly authorize?: Authorize | undefined;
+  /** The application's `authorize` hook. */
+  readonly hook?: Hook | null;
   readonly limits?: Partial<Limits>;
 };
 
@@ -109,8 +110,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const timers: Timers & { clearAll(): void } = new NamedTimers();
   const backend = options.backend({ ...limits, timers });
   const metrics = createMetrics(backend.addMetrics);
-  const getHook = () => options.authorize ?? (backend.actors.types.authorize as Authorize | undefined);
-  const hasHook = () => getHook() !== undefined;
+  const { hook = null } = options;
+  const hasHook = () => hook !== null;
   const access: AccessOptions = { tokens, hosts, origins, hasHook, host, certificate: tls?.cert ?? null };
   const checkOrigin = createOriginCheck(access);
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
@@ -165,7 +166,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     closing: closing.signal,
     clientRoutes: new Map(),
     toHttpError,
-    ...createChecks(access, getHook, backend.actors),
+    ...createChecks(access, hook, backend.actors),
   };
   const all = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
@@ -209,15 +210,14 @@ async function drain(app: FastifyInstance, openResponses: OpenResponses, limits:
 
 function createChecks(
   access: AccessOptions,
-  getHook: () => Authorize | undefined,
+  hook: Hook | null,
   actors: ActorService,
 ): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'bindHook'> {
   return {
     authorize: (request, rights) => checkToken(access, request, rights),
     authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
     bindHook({ raw: request }) {
-      const hook = getHook();
-      if (hook === undefined) return null;
+      if (hook === null) return null;
       const token = findRights(access, request);
       return token === 'admin'
         ? null
@@ -235,8 +235,13 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void): Htt
   });
   add();
   addResource(routes, '/openapi.json', {
-    GET: async () =>
-      (await import('./openapi.ts')).buildDocument(all, routes.actors.types, backend.operations),
+    async GET() {
+      const { types, executor } = routes.actors;
+      const schemas = await callExecutor(executor, 'describeSchemas', undefined);
+      if (schemas.failure !== undefined)
+        throw new Error(`the schemas cannot be described: ${schemas.failure}`);
+      return (await import('./openapi.ts')).buildDocument(all, types, schemas.value, backend.operations);
+    },
   });
   return all;
 }

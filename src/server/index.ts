@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { fileURLToPath } from 'node:url';
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import { encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
@@ -7,14 +8,23 @@ import { HttpError } from '../actors/errors.ts';
 import type { Replacement } from '../actors/persistence.ts';
 import type { Issue } from '../actors/schemas.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
-import { createLogger } from '../host/log.ts';
+import { createLogger, type Logger } from '../host/log.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { isUsageError } from '../util/usage.ts';
 import { type ActorCall, callActor } from './actor-calls.ts';
+import { runInChildProcess, runInProcess } from './executor/user-code.ts';
 import { parseIdempotencyKey, parseIndex } from './headers.ts';
 import type { HttpServer } from './http.ts';
 import { loadPolyfills } from './load-machines.ts';
-import { checkOptions, type NodeOptions } from './options.ts';
+import {
+  checkOptions,
+  isModulePath,
+  type Machines,
+  type ModulePath,
+  type NodeOptions,
+  type ServeOptions,
+} from './options.ts';
+import type { UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/actor-types.ts';
@@ -32,7 +42,6 @@ export type { ActorSnapshot, NodeOptions, PostgresPool };
  * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
  */
 
-type Machines = NonNullable<NodeOptions['actors']>;
 /** The machine of actor type `T`; a union if the type has several versions. */
 type MachineOf<A extends Machines, T extends keyof A> = Extract<
   A[T] extends readonly (infer M)[] ? M : A[T],
@@ -138,11 +147,14 @@ export type EmbeddedNode<A extends Machines = Machines> = {
 };
 
 /**
- * Starts a node, and resolves when it can serve requests.
+ * Starts a node, and resolves when it can serve requests. With the path of a module as `actors`, name the types of its
+ * machines yourself: `startNode<{ order: typeof order }>({ actors: 'order.ts' })`.
  * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
  */
 export async function startNode<A extends Machines = Machines>(
-  options: Omit<NodeOptions, 'actors'> & { readonly actors?: A | undefined } = {},
+  options: Omit<NodeOptions, 'actors'> & {
+    readonly actors?: A | ModulePath | readonly ModulePath[] | undefined;
+  } = {},
 ): Promise<EmbeddedNode<A>> {
   try {
     return (await start(options)) as never;
@@ -153,15 +165,13 @@ export async function startNode<A extends Machines = Machines>(
 
 async function start(options: NodeOptions): Promise<EmbeddedNode> {
   const checked = checkOptions(options);
-  const { actors = {} } = options;
-  await loadPolyfills(process.argv[1] ?? 'index.js');
-  const types = new ActorTypes(
-    Object.entries(actors).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
-  );
   const problems: string[] = [];
   const log = createLogger(checked.logLevel, undefined, checked.logFormat);
   let onError = (text: string): void => void problems.push(text);
-  const serving = await serve(checked, types, { ...log, error: (text) => onError(text) }, false);
+  const serving = await serve(checked, await openCode(options, checked, log), {
+    ...log,
+    error: (text) => onError(text),
+  });
   onError = log.error;
   if (serving === null) throw new Error(problems.join('; '));
   const { id, actors: service, url, handle, close } = serving;
@@ -190,6 +200,19 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
     handler: (prefix = '') => mountHandler(handle, prefix),
     stop: close,
   };
+}
+
+async function openCode({ actors = {} }: NodeOptions, options: ServeOptions, log: Logger): Promise<UserCode> {
+  const paths = [actors].flat().filter(isModulePath);
+  const files = paths.map((path) =>
+    path instanceof URL || path.startsWith('file:') ? fileURLToPath(path) : path,
+  );
+  if (files.length > 0) return runInChildProcess(files, options, log);
+  await loadPolyfills(process.argv[1] ?? 'index.js');
+  const named = Object.entries(actors as Machines).flatMap(([name, some]) =>
+    [some].flat().map((machine) => ({ name, machine })),
+  );
+  return runInProcess(new ActorTypes(named), options);
 }
 
 function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<EmbeddedNode['handler']> {

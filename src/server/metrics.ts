@@ -2,7 +2,9 @@ import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
 import type { ActorCount } from '../actors/actor-service.ts';
 import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Executor } from '../actors/executor/executor.ts';
 import type { Backlog } from '../actors/ports.ts';
+import { splitName } from '../actors/record.ts';
 import type { DiskUse } from '../storage/files/disk-space.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
@@ -105,6 +107,7 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
   const counts = async (type: string) => actors.counts(type);
   addActorMetrics(registry, {
     types: actors.types,
+    executor: node.executor,
     counts,
     backlog: () => actors.backlog,
     notices,
@@ -221,6 +224,7 @@ export function addPeerMetrics(
 
 type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
   readonly types: ActorTypes;
+  readonly executor: Pick<Executor, 'restarts'>;
   /** Counts the actors of a type. Resolves with null, or rejects, while the store is unavailable. */
   counts(type: string): Promise<readonly ActorCount[] | null>;
   backlog(): Backlog | null;
@@ -232,7 +236,7 @@ type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
  */
 export function addActorMetrics(
   registry: Registry,
-  { types, counts, backlog, notices, measurements }: ActorFigures,
+  { types, executor, counts, backlog, notices, measurements }: ActorFigures,
 ): void {
   const named = (name: string, help: string, ...labelNames: string[]) => ({
     name: `actorum_${name}`,
@@ -277,6 +281,11 @@ export function addActorMetrics(
     ),
   );
   notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
+  createMetricHelpers(registry).counter(
+    'executor_restarts_total',
+    "How often the process that runs the user's code has ended, or was held for too long",
+    () => executor.restarts,
+  );
   const times = {
     step: byType(
       histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS),
@@ -290,7 +299,7 @@ export function addActorMetrics(
   measurements.subscribe((one) => {
     if (one.kind === 'retry') retries.inc({ source: one.source });
     else if (one.kind === 'attempt') attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
-    else times[one.kind](one.type)(one.ms / 1000);
+    else times[one.kind](splitName(one.actor)[0])(one.ms / 1000);
   });
 }
 

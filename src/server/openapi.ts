@@ -1,8 +1,6 @@
-import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
-import { toJsonSchema } from '@valibot/to-json-schema';
 import type { ActorType, ActorTypes } from '../actors/actor-types.ts';
-import { isSchema } from '../actors/schemas.ts';
 import { packageVersion } from '../host/package.ts';
+import type { JsonSchemas } from './json-schemas.ts';
 import {
   COMPONENTS,
   fields,
@@ -18,6 +16,7 @@ import {
 export function buildDocument(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
+  described: ReadonlyMap<string, JsonSchemas>,
   overrides: Operations = {},
 ): object {
   const paths: { [path: string]: { [method: string]: object } } = {};
@@ -35,7 +34,7 @@ export function buildDocument(
       // concrete path must list every operation, even those that have no type-specific schema.
       for (const [position, type] of types.all.entries()) {
         const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
-        const body = buildBodySchema(operation.id, type, (part, schema) =>
+        const body = buildBodySchema(operation.id, type, described.get(type.name) ?? {}, (part, schema) =>
           addComponent(schemas, `${name}.${part}`, schema),
         );
         const own = { ...operation, id: `${operation.id}_${name}`, ...(body && { body }) };
@@ -93,22 +92,21 @@ function describeOperation(path: string, operation: Operation): object {
 /** Builds the request body schema of an operation for one actor type; undefined if the generic schema applies. */
 function buildBodySchema(
   operation: string,
-  { machine, schemas }: ActorType,
+  { machine }: ActorType,
+  { input, event, eventsByType }: JsonSchemas,
   register: (name: string, schema: Schema) => Schema,
 ): Schema | undefined {
-  const { input, events } = schemas ?? {};
-  if (operation === 'createActor')
-    return input && fields({}, { input: register('input', convertSchema(input)) });
+  if (operation === 'createActor') return input && fields({}, { input: register('input', input) });
   if (operation !== 'sendEvent') return undefined;
-  if (isSchema(events)) return register('event', convertSchema(events));
-  if (events === undefined) {
+  if (event !== undefined) return register('event', event);
+  if (eventsByType === undefined) {
     const names = (machine.events as string[]).filter((type) => !type.startsWith('xstate.'));
     return names.length === 0 || names.some((type) => type.endsWith('*'))
       ? undefined
       : fields({ type: { enum: names } });
   }
-  const anyOf = Object.entries(events).map(([type, schema], position) => {
-    const { properties, required = [], ...rest } = convertSchema(schema);
+  const anyOf = eventsByType.map(([type, schema], position) => {
+    const { properties, required = [], ...rest } = schema;
     return register(`event.${/^[\w.-]+$/.test(type) ? type : position}`, {
       ...rest,
       type: 'object',
@@ -133,20 +131,4 @@ function addComponent(
     key === '$ref' && typeof value === 'string' && value.startsWith('#') ? $ref + value.slice(1) : value,
   );
   return { $ref };
-}
-
-/** Converts a Standard Schema's input type to JSON Schema. Returns `{}` if the schema's library cannot convert it. */
-function convertSchema(schema: StandardSchemaV1): Schema {
-  const { vendor, jsonSchema } = schema['~standard'] as StandardSchemaV1.Props &
-    Partial<StandardJSONSchemaV1.Props>;
-  const target = 'draft-2020-12';
-  try {
-    if (jsonSchema !== undefined)
-      return jsonSchema.input({ target, libraryOptions: vendor === 'zod' ? { unrepresentable: 'any' } : {} });
-    if (vendor === 'valibot')
-      return toJsonSchema(schema as never, { target, typeMode: 'input', errorMode: 'ignore' }) as Schema;
-  } catch {
-    // Fall back to `{}`, which documents any value as valid. Requests are still validated with the original schema.
-  }
-  return {};
 }

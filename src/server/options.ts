@@ -5,6 +5,8 @@ import * as v from 'valibot';
 import type { AnyStateMachine } from 'xstate';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
+import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
+import { STOP_TIMEOUT_MS } from '../actors/ports.ts';
 import { MAX_PROMISES } from '../actors/sources.ts';
 import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
@@ -65,8 +67,12 @@ export type NodeOptions = {
   readonly tombstoneGraceMs?: number | undefined;
   /** The directory in which this node stores its data. Default: `actorum-data/<id>`. */
   readonly dataDir?: string | undefined;
-  /** Maps each actor type to its XState machine. Pass an array of machines to run several versions of one type. */
-  readonly actors?: { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] } | undefined;
+  /**
+   * The actor types. Either the path or file URL of a module that exports the machines, or a list of such paths: they
+   * then run in an executor process. Or an object that maps each type to its machine, or to a list of its versions:
+   * they then run in this process. See "When a machine has a bug" in docs/actors.md.
+   */
+  readonly actors?: Machines | ModulePath | readonly ModulePath[] | undefined;
   /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */
   readonly http?: string | undefined;
   /**
@@ -108,14 +114,25 @@ export type NodeOptions = {
   readonly electionTimeoutMs?: number | undefined;
   /** The interval between the leader's heartbeats. Must be less than the election timeout. Default: 80 ms. */
   readonly heartbeatMs?: number | undefined;
-  /**
-   * The maximum time that an actor may take to process one event. With Raft, it defaults to 5/8 of the election
-   * timeout, and may be at most 3/4 of it.
-   */
+  /** The maximum time that an actor may take to process one event. A longer step fails. Default: 1,000 ms. */
   readonly stepTimeoutMs?: number | undefined;
+  /**
+   * The maximum time for which one actor's code may hold the thread of the executor process, for example in a promise.
+   * Then the actor is suspended, and the process restarts. It needs `actors` as a path. Default: 5,000 ms.
+   */
+  readonly executorTimeoutMs?: number | undefined;
+  /** The maximum time for which a planned stop waits for running promises. Default: 10,000 ms. */
+  readonly stopTimeoutMs?: number | undefined;
   /** The maximum number of invoked promises that this node runs concurrently. Further ones wait. Default: 1,024. */
   readonly maxPromises?: number | undefined;
 };
+
+export type Machines = { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
+export type ModulePath = string | URL;
+
+export function isModulePath(value: unknown): value is ModulePath {
+  return (typeof value === 'string' && value !== '') || (value instanceof URL && value.protocol === 'file:');
+}
 
 export const DEFAULTS = {
   id: 'n1',
@@ -128,6 +145,9 @@ export const DEFAULTS = {
   electionTimeoutMs: DEFAULT_LIMITS.electionTimeoutMs,
   heartbeatMs: DEFAULT_LIMITS.heartbeatMs,
   maxPromises: MAX_PROMISES,
+  stepTimeoutMs: 1000,
+  executorTimeoutMs: EXECUTOR_TIMEOUT_MS,
+  stopTimeoutMs: STOP_TIMEOUT_MS,
   mode: 'lww',
   gossipIntervalMs: 500,
   tombstoneGraceMs: 3_600_000,
@@ -197,7 +217,12 @@ const FIELDS = {
   gossipIntervalMs: v.optional(wholeNumber(3_600_000)),
   tombstoneGraceMs: v.optional(wholeNumber(YEAR_MS, 0)),
   dataDir: v.optional(text('the path of a directory')),
-  actors: v.optional(v.custom(isRecord, 'machines by the names of their types, such as { order }')),
+  actors: v.optional(
+    v.custom(
+      (given) => [given].flat().every(isModulePath) || isRecord(given),
+      'the path of a module, or machines by the names of their types, such as { order }',
+    ),
+  ),
   http: v.optional(address, DEFAULTS.http),
   listen: v.optional(address),
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
@@ -217,7 +242,9 @@ const FIELDS = {
   logFormat: v.optional(v.picklist(LOG_FORMATS, inWords(LOG_FORMATS)), DEFAULTS.logFormat),
   electionTimeoutMs: v.optional(wholeNumber(60_000), DEFAULTS.electionTimeoutMs),
   heartbeatMs: v.optional(wholeNumber(60_000), DEFAULTS.heartbeatMs),
-  stepTimeoutMs: v.optional(wholeNumber(45_000)),
+  stepTimeoutMs: v.optional(wholeNumber(3_600_000)),
+  executorTimeoutMs: v.optional(wholeNumber(3_600_000, 500)),
+  stopTimeoutMs: v.optional(wholeNumber(3_600_000, 0), DEFAULTS.stopTimeoutMs),
   maxPromises: v.optional(wholeNumber(1_000_000), DEFAULTS.maxPromises),
 } satisfies { readonly [field in keyof NodeOptions]-?: unknown };
 
@@ -235,6 +262,7 @@ export type ServeOptions = ReturnType<typeof checkOptions>;
  * @throws UsageError for an invalid option. The message names the option, its value and the allowed values
  */
 export function checkOptions(options: NodeOptions, formatOption: FormatOption = (field) => field) {
+  checkRuntime();
   const given = parseFields(options, formatOption);
   const conflict = checkConflictStore(given, formatOption);
   const { id, electionTimeoutMs, heartbeatMs } = given;
@@ -294,7 +322,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     isManualInit: given.manualInit === true,
     dataDir: given.dataDir ?? join('actorum-data', id),
-    stepTimeoutMs: checkStepTimeout(given, formatOption),
+    ...checkTimeouts(given, formatOption),
+    stopTimeoutMs: given.stopTimeoutMs,
     maxPromises: given.maxPromises,
     http,
     listen,
@@ -380,7 +409,9 @@ function checkConflictStore(given: Fields, formatOption: FormatOption): Conflict
     );
   }
   const stray =
-    (['actors', 'store', 'join', 'manualInit', 'stepTimeoutMs'] as const).find(isGiven) ??
+    (['actors', 'store', 'join', 'manualInit', 'stepTimeoutMs', 'executorTimeoutMs'] as const).find(
+      isGiven,
+    ) ??
     (['electionTimeoutMs', 'heartbeatMs', 'maxPromises'] as const).find(
       (field) => given[field] !== DEFAULTS[field],
     );
@@ -440,28 +471,27 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOp
   );
 }
 
-/**
- * Validates and returns the step timeout: the maximum time that an actor may take to process one event.
- * It must be shorter than the election timeout, because the leader sends no heartbeats during a step. A longer step
- * would trigger an election, and each new leader would retry the step and trigger yet another.
- */
-function checkStepTimeout(given: Fields, formatOption: FormatOption): number {
-  const { stepTimeoutMs: ms, electionTimeoutMs, store, leaseMs = DEFAULTS.leaseMs } = given;
-  // A PostgreSQL worker cannot renew its lease while an actor processes an event (a step), so a step may take at most
-  // half the lease duration.
-  if (store !== undefined) {
-    if (ms === undefined || 2 * ms <= leaseMs) return ms ?? Math.min(250, Math.floor(leaseMs / 2));
-    throw new UsageError(
-      `${formatOption('stepTimeoutMs')} ${ms} is too long for the lease of ${leaseMs} ms`,
-      `lower it, or add ${formatOption('leaseMs')} ${2 * ms}`,
-    );
-  }
-  if (ms === undefined) return Math.ceil((electionTimeoutMs * 5) / 8);
-  const neededMs = Math.ceil((ms * 4) / 3);
-  if (electionTimeoutMs >= neededMs) return ms;
+/** Bun and Deno lack the parts of `node:inspector` and `node:async_hooks` that keep user code under control. */
+function checkRuntime(): void {
+  const runtime = ['bun', 'deno'].find((name) => name in process.versions);
+  if (runtime === undefined) return;
   throw new UsageError(
-    `${formatOption('stepTimeoutMs')} ${ms} is too long for the election timeout of ${electionTimeoutMs} ms`,
-    `lower it, or add ${formatOption('electionTimeoutMs')} ${neededMs} on all nodes`,
+    `a node needs Node.js, and this is ${runtime} ${process.versions[runtime]}`,
+    `start it with "npx actorum serve", and reach it from ${runtime} with actorum/client`,
+  );
+}
+
+/** Validates and returns the two deadlines of user code. The default of each leaves room for the other. */
+function checkTimeouts(given: Fields, formatOption: FormatOption) {
+  const stepTimeoutMs =
+    given.stepTimeoutMs ??
+    Math.min(DEFAULTS.stepTimeoutMs, Math.ceil((given.executorTimeoutMs ?? DEFAULTS.executorTimeoutMs) / 2));
+  const executorTimeoutMs =
+    given.executorTimeoutMs ?? Math.max(DEFAULTS.executorTimeoutMs, 2 * stepTimeoutMs);
+  if (stepTimeoutMs < executorTimeoutMs) return { stepTimeoutMs, executorTimeoutMs };
+  throw new UsageError(
+    `${formatOption('stepTimeoutMs')} is ${stepTimeoutMs}`,
+    `it must be below ${formatOption('executorTimeoutMs')}, which is ${executorTimeoutMs}`,
   );
 }
 

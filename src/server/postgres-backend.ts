@@ -1,12 +1,9 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
 import { ERROR } from '../../machines/operations.ts';
-import { ActorMonitor } from '../actors/actor-monitor.ts';
-import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Measurement } from '../actors/actor-monitor.ts';
 import { HttpError, unavailable } from '../actors/errors.ts';
 import { nameOf } from '../actors/record.ts';
-import { formatName } from '../actors/step.ts';
-import { openSandbox } from '../actors/user-code.ts';
 import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';
@@ -28,7 +25,7 @@ import { addBackupRoutes } from './backup-routes.ts';
 import { addActorMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
 import type { ServeOptions } from './options.ts';
 import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
-import { logNotice, openInterface, type Serving } from './running-node.ts';
+import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
 
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;
@@ -39,17 +36,15 @@ const AWAY = { retryMs: 250, warnMs: 30_000 } as const;
 /**
  * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`). If the database cannot be
  * reached, the worker serves HTTP, and is unready until the database answers.
- * @param ownsProcess false if the worker is embedded in an application, in which case the worker does not intercept
- *   uncaught errors
  * @throws UsageError if the database or an address cannot be used
  */
 export async function serveOnPostgres(
   options: ServeOptions & { readonly postgres: object },
-  types: ActorTypes,
+  code: UserCode,
   log: Logger,
-  ownsProcess: boolean,
 ): Promise<Serving> {
-  const { id, maxPromises, postgres } = options;
+  const { id, maxPromises, stopTimeoutMs, postgres } = options;
+  const { types, executor } = code;
   const { leaseMs } = postgres;
   const long = types.names.find((type) => Buffer.byteLength(toText(nameOf(type, ''))) > MAX_TYPE_BYTES);
   if (long !== undefined)
@@ -71,19 +66,11 @@ export async function serveOnPostgres(
   const address = new ReplaySubject<string | null>(1);
   try {
     const process = `${id}.${randomId()}`;
-    const [notices, monitor] = [new Subject<Notice>(), new ActorMonitor()];
+    const notices = new Subject<Notice>();
+    const measurements = new Subject<Measurement>();
     notices.subscribe((notice) => logNotice(log, notice));
     const notify = (notice: Notice) => notices.next(notice);
-    const sandbox = openSandbox({
-      deadlineMs: options.stepTimeoutMs,
-      ownsProcess: ownsProcess && types.names.length > 0,
-      warn: (actor, text) =>
-        notify({
-          kind: 'failed actor',
-          actor: actor ?? undefined,
-          text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
-        }),
-    });
+    executor.notices.subscribe(notify);
     const worker = new Worker({
       id,
       process,
@@ -91,9 +78,10 @@ export async function serveOnPostgres(
       leaseMs,
       log,
       types,
-      sandbox,
+      executor,
       maxPromises,
-      monitor,
+      stopTimeoutMs,
+      measure: (measurement) => measurements.next(measurement),
       notify,
       address: firstValueFrom(address),
     });
@@ -106,7 +94,6 @@ export async function serveOnPostgres(
       if (router.topology.sessions.length > 1) await sleep(LINGER_MS);
     };
     opened.push(
-      sandbox.close,
       () => oldTransactions.close(),
       () => router.transport?.close(),
       () => router.close(),
@@ -120,14 +107,14 @@ export async function serveOnPostgres(
       router,
       oldTransactions,
       types,
-      sandbox,
+      executor,
       notices,
-      measurements: monitor.measurements,
+      measurements,
     };
     const first = await connect().catch((error) =>
       error instanceof DatabaseAway ? error : Promise.reject(error),
     );
-    const server = await openInterface(options, createBackend(parts), log);
+    const server = await openInterface(options, createBackend(parts), code, log);
     if (typeof first === 'string') address.next(first);
     else void awaitDatabase(first, connect, worker, log).then((found) => address.next(found));
     // Cleanup runs in reverse order, so the worker leaves the cluster before its HTTP server closes. Requests that
@@ -266,6 +253,7 @@ function createBackend(parts: Parts): OpenBackend {
       actors: {
         ...reads,
         types,
+        executor: parts.executor,
         hasOtherCode: worker.hasOtherCode,
         secret: () => database.secret,
         request(op) {

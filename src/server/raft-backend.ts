@@ -69,6 +69,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
   const revision = () => node.status().revision;
   return {
     types: actors.types,
+    executor: node.executor,
     request: (op, bytes) => node.request(op, bytes),
     async read(actor, id, seen) {
       if (seen !== null) await catchUp(node, seen);

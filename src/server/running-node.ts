@@ -1,14 +1,27 @@
 import type { Observable } from 'rxjs';
+import type { ActorTypes } from '../actors/actor-types.ts';
+import type { Executor } from '../actors/executor/executor.ts';
 import { splitName } from '../actors/record.ts';
 import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
+import { createHook, type Hook } from './authorization.ts';
 import { type HttpServer, openHttp } from './http.ts';
 import type { ServeOptions } from './options.ts';
 import type { OpenBackend } from './route-context.ts';
 
 /** Start-up code and types shared by the Raft, PostgreSQL and conflict stores. */
+
+/** The user's machines and hook, and what runs them. `executor/user-code.ts` creates it. */
+export type UserCode = {
+  readonly types: ActorTypes;
+  readonly executor: Executor;
+  /** The `authorize` hook that the user's modules export. */
+  readonly hook: Hook | null;
+  /** Stops the executor. */
+  close(): Promise<void>;
+};
 
 /** A running node and its HTTP server. */
 export type Serving = Omit<HttpServer, 'close'> & {
@@ -29,10 +42,17 @@ export type Serving = Omit<HttpServer, 'close'> & {
  * Starts the node's HTTP server.
  * @throws UsageError if the server cannot listen on the configured address
  */
-export function openInterface(options: ServeOptions, backend: OpenBackend, log: Logger): Promise<HttpServer> {
+export function openInterface(
+  options: ServeOptions,
+  backend: OpenBackend,
+  code: UserCode,
+  log: Logger,
+): Promise<HttpServer> {
   const { http, tls, tokens, rateLimit, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };
-  return openHttp({ backend, ...http, log, tls, tokens, ...options.access, limits }).catch((error: Error) => {
+  const { authorize, ...access } = options.access;
+  const hook = authorize === undefined ? code.hook : createHook(authorize, code.types.codec);
+  return openHttp({ backend, ...http, log, tls, tokens, ...access, hook, limits }).catch((error: Error) => {
     throw new UsageError(
       `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
       'choose another address',

@@ -1,8 +1,6 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filter, take } from 'rxjs';
-import type { ActorTypes } from '../actors/actor-types.ts';
-import { openSandbox } from '../actors/user-code.ts';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
@@ -22,7 +20,7 @@ import { UsageError } from '../util/usage.ts';
 import { conflictBackend } from './conflict-backend.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
-import { logNotice, openInterface, type Serving } from './running-node.ts';
+import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';
@@ -34,23 +32,31 @@ const LISTENING_MS = 1000;
 
 /**
  * Starts a node on the store that the options select: Raft, PostgreSQL or the conflict store.
- * @param ownsProcess false if the node is embedded in an application, in which case the node does not intercept
- *   uncaught errors
+ * @param code the node closes it when it stops, or fails to start
  * @returns null if the data directory is damaged or belongs to another node. The reason is logged
  * @throws UsageError if an address or the data directory cannot be used
  */
-export async function serve(
-  options: ServeOptions,
-  types: ActorTypes,
-  log: Logger,
-  ownsProcess = true,
-): Promise<Serving | null> {
-  const { postgres } = options;
-  if (postgres !== null) {
-    const { serveOnPostgres } = await import('./postgres-backend.ts');
-    return serveOnPostgres({ ...options, postgres }, types, log, ownsProcess);
+export async function serve(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
+  let serving: Serving | null = null;
+  try {
+    serving = await serveStore(options, code, log);
+  } finally {
+    if (serving === null) await code.close();
   }
-  if (options.conflict !== null) return serveConflictStore(options, options.conflict, log);
+  if (serving === null) return null;
+  const { close } = serving;
+  return { ...serving, close: () => close().finally(code.close) };
+}
+
+async function serveStore(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
+  const { postgres, conflict } = options;
+  if (conflict !== null) return serveConflictStore(options, conflict, code, log);
+  if (postgres === null) return serveRaft(options, code, log);
+  const { serveOnPostgres } = await import('./postgres-backend.ts');
+  return serveOnPostgres({ ...options, postgres }, code, log);
+}
+
+async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
   const storage = await openStorage(options.dataDir, 'ryw-kv', log, {
     option: options.formatOption('dataDir'),
     refusesAtOnce: true,
@@ -90,11 +96,6 @@ export async function serve(
       onInfo: log.info,
     },
   );
-  const sandbox = openSandbox({
-    deadlineMs: options.stepTimeoutMs,
-    ownsProcess: ownsProcess && types.names.length > 0,
-    warn: (actor, text) => node?.reportStray(actor, text),
-  });
   const running = new NetworkNode({
     id,
     voters,
@@ -104,8 +105,8 @@ export async function serve(
     space: storage.space,
     transport,
     clusterName,
-    types,
-    sandbox,
+    types: code.types,
+    executor: code.executor,
     maxPromises: options.maxPromises,
     settings: fitToDisk(settings, storage),
   });
@@ -122,7 +123,6 @@ export async function serve(
     await running.close();
     await transport.close();
     await storage.close();
-    sandbox.close();
   };
   if (joinUrl === null && listMemberNames(members, id).length === 1 && voters.length === 1)
     await guardFounder(running, options, log);
@@ -131,7 +131,7 @@ export async function serve(
     await stop();
     return null;
   }
-  const httpServer = await openInterface(options, raftBackend(running), log).catch(async (error) => {
+  const httpServer = await openInterface(options, raftBackend(running), code, log).catch(async (error) => {
     await stop();
     throw error;
   });
@@ -146,7 +146,7 @@ export async function serve(
     ready: () => running.ready().then(() => running.failure),
     async close() {
       // Transfer leadership first, so that requests that still arrive here are forwarded to the new leader.
-      await new Promise<void>((resolve) => running.handOver(resolve));
+      await new Promise<void>((resolve) => running.handOver(resolve, options.stopTimeoutMs));
       await httpServer.close();
       await stop();
     },
@@ -207,6 +207,7 @@ function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): 
 async function serveConflictStore(
   options: ServeOptions,
   settings: ConflictSettings,
+  code: UserCode,
   log: Logger,
 ): Promise<Serving | null> {
   const { id, members, dataDir, formatOption } = options;
@@ -256,10 +257,12 @@ async function serveConflictStore(
     await transport.close();
     await storage.close();
   };
-  const httpServer = await openInterface(options, conflictBackend(running), log).catch(async (error) => {
-    await stop();
-    throw error;
-  });
+  const httpServer = await openInterface(options, conflictBackend(running, code), code, log).catch(
+    async (error) => {
+      await stop();
+      throw error;
+    },
+  );
   return {
     ...httpServer,
     id,

@@ -2,11 +2,11 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { NO_SANDBOX, type Sandbox } from '../../src/actors/ports.ts';
+import type { RunnerHost } from '../../src/actors/executor/ports.ts';
 import { listInvocations } from '../../src/actors/record.ts';
 import type { SourceOptions } from '../../src/actors/sources.ts';
 import { MORE } from '../support/more.ts';
-import { MemoryOwner } from './memory-owner.ts';
+import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 type Call = {
   readonly key: string;
@@ -22,7 +22,7 @@ type Call = {
 function services(
   sources: { [name: string]: SourceOptions } = {},
   maxPromises?: number,
-  sandbox = NO_SANDBOX,
+  runner: Partial<RunnerHost> = {},
 ) {
   const calls: Call[] = [];
   const listeners: string[] = [];
@@ -63,7 +63,7 @@ function services(
       failed: {},
     },
   } as never) as unknown as AnyStateMachine;
-  const owner = new MemoryOwner([machine], sandbox, { maxPromises });
+  const owner = new MemoryOwner([machine], runner, { maxPromises });
   let count = 0;
   return {
     owner,
@@ -212,16 +212,10 @@ describe('a new owner', () => {
 
   it('answers a request before it has read all actors, also if that is slow', async () => {
     let isSlow = false;
-    const sandbox: Sandbox = {
-      ...NO_SANDBOX,
-      run(batch) {
-        batch(() => !isSlow);
-        return 'in time';
-      },
-    };
-    const { owner, invoke } = services({ a: { concurrency: 1 } }, undefined, sandbox);
+    const nowMs = tickingClock(() => (isSlow ? 30 : 0));
+    const { owner, invoke } = services({ a: { concurrency: 1 } }, undefined, { nowMs });
     await invoke('a', 600);
-    // One step now takes a millisecond.
+    // Each batch now has one step, and takes a millisecond.
     isSlow = true;
     owner.crash();
     await owner.run(200);

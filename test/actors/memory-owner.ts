@@ -7,13 +7,17 @@ import {
   outcomeOf,
   summaryOf,
 } from '../../machines/durable/changes.ts';
+import type { Ending } from '../../machines/durable/executor.machine.ts';
 import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { Executor, type Launch, type Link, launchInProcess } from '../../src/actors/executor/executor.ts';
+import { NO_SANDBOX, type RunnerHost } from '../../src/actors/executor/ports.ts';
 import { Owner } from '../../src/actors/owner.ts';
-import { NO_SANDBOX, type OwnerHost, type Sandbox } from '../../src/actors/ports.ts';
+import type { OwnerHost } from '../../src/actors/ports.ts';
 import { splitName } from '../../src/actors/record.ts';
 import { show } from '../../src/actors/step.ts';
 import type { ActorStore, Loaded } from '../../src/actors/store.ts';
+import type { Timers } from '../../src/runtime/ports.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 
@@ -37,18 +41,25 @@ export class MemoryOwner {
   wallMs = 1_700_000_000_000;
   /** While this is true, commits wait. */
   isStalled = false;
+  /** While this is true, the executor reads no commands. */
+  isExecutorHeld = false;
   types!: ActorTypes;
   #owner: Owner | null = null;
   readonly #schedule = new Schedule();
   readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
-  readonly #sandbox: Sandbox;
+  readonly #runner: Partial<RunnerHost>;
+  #endExecutor: (ending: Ending) => void = () => {};
   readonly #ports: Partial<OwnerHost>;
   #epoch = 0;
   #number = 0;
 
-  constructor(machines: readonly AnyStateMachine[], sandbox = NO_SANDBOX, ports: Partial<OwnerHost> = {}) {
+  constructor(
+    machines: readonly AnyStateMachine[],
+    runner: Partial<RunnerHost> = {},
+    ports: Partial<OwnerHost> = {},
+  ) {
     this.#ports = ports;
-    this.#sandbox = sandbox;
+    this.#runner = runner;
     this.#own(machines);
   }
 
@@ -91,19 +102,43 @@ export class MemoryOwner {
     this.#own(machines);
   }
 
+  /** The same from within a step. Nothing of the running turn is committed. */
+  crashAfterThisTurn(): void {
+    this.#epoch += 1;
+    this.#schedule.after(0, () => this.crash());
+  }
+
+  /** @see Owner.windDown */
+  windDown(): boolean | undefined {
+    return this.#owner?.windDown(() => true);
+  }
+
+  /** Ends the executor, as if its process had died. The owner stays. */
+  endExecutor(ending: Partial<Ending> = {}): void {
+    this.#endExecutor({ reason: 'it was killed', suspect: null, isCertain: false, ...ending });
+  }
+
   async advance(ms: number): Promise<void> {
     this.wallMs += ms;
     await this.settle();
   }
 
-  /** Begins a request. The list gets its answer. */
-  begin(name: string, op: object, idempotencyKey?: IdempotencyKey): Answer[] {
+  /** Begins a request, whose step must start within `withinMs`. The list gets its answer. */
+  begin(
+    name: string,
+    op: object,
+    idempotencyKey?: IdempotencyKey,
+    withinMs = Number.POSITIVE_INFINITY,
+  ): Answer[] {
     const [actor, id] = splitName(name);
     const answers: Answer[] = [];
     this.#number += 1;
     const key = idempotencyKey ?? { clientId: 'test', number: this.#number, ackedBelow: 0 };
-    this.#owner?.request({ actor, id, ...op } as ActorOperation, key, (outcome, index) =>
-      answers.push(answerOf(outcome, index)),
+    this.#owner?.request(
+      { actor, id, ...op } as ActorOperation,
+      key,
+      (outcome, index) => answers.push(answerOf(outcome, index)),
+      this.wallMs + withinMs,
     );
     return answers;
   }
@@ -132,8 +167,7 @@ export class MemoryOwner {
   }
 
   #own(machines: readonly AnyStateMachine[]): void {
-    const closing = this.#owner?.close();
-    while (closing?.hasWork) closing.work();
+    this.#owner?.close();
     if (machines.length > 0)
       this.types = new ActorTypes(machines.map((machine) => ({ name: machine.id, machine })));
     const epoch = ++this.#epoch;
@@ -145,7 +179,7 @@ export class MemoryOwner {
     };
     const owner = new Owner(this.#storeOf(epoch), {
       types: this.types,
-      sandbox: this.#sandbox,
+      executor: this.#startExecutor(timers),
       timers,
       wallMs: () => this.wallMs,
       wake() {
@@ -157,6 +191,48 @@ export class MemoryOwner {
       ...this.#ports,
     });
     this.#owner = owner;
+  }
+
+  #startExecutor(timers: Timers): Executor {
+    let count = 0;
+    const defer = (run: () => void) => timers.set(`defer ${++count}`, 0, run);
+    const clocks = { nowMs: () => 0, wallMs: () => this.wallMs };
+    const launch: Launch = (listener, reportsTasks) => {
+      let given: Ending | null = null;
+      const inProcess = launchInProcess({
+        types: this.types,
+        sandbox: NO_SANDBOX,
+        timers,
+        defer,
+        ...clocks,
+        ...this.#runner,
+      });
+      const link = inProcess(
+        { ...listener, onEnd: (ending) => listener.onEnd(given ?? ending) },
+        reportsTasks,
+      );
+      this.#endExecutor = (ending) => {
+        given = ending;
+        this.isExecutorHeld = false;
+        link.kill();
+      };
+      const held: Parameters<Link['send']>[0][] = [];
+      const pass = () => {
+        if (given !== null) return;
+        if (this.isExecutorHeld) return timers.set('held', 1, pass);
+        for (const commands of held.splice(0)) link.send(commands);
+      };
+      return {
+        ...link,
+        send(commands) {
+          held.push(commands);
+          pass();
+        },
+      };
+    };
+    const executor = new Executor(launch, { timers, defer });
+    executor.notices.subscribe(({ text }) => this.notices.push(text));
+    return executor;
   }
 
   #storeOf(epoch: number): ActorStore {
@@ -245,6 +321,15 @@ export class MemoryOwner {
       });
     return index;
   }
+}
+
+/** A clock that advances whenever it is read, so that steps seem to take time. */
+export function tickingClock(tickMs: () => number): () => number {
+  let ms = 0;
+  return () => {
+    ms += tickMs();
+    return ms;
+  };
 }
 
 function answerOf(outcome: Outcome, index: number): Answer {

@@ -76,6 +76,8 @@ describe('an event that the machine does not know', () => {
     await tell(owner, 'OLD', 'B', 'A', 'B', 'NEVER', 'OLD');
     expect([heard(owner), kept(owner), owner.notices.length]).toEqual([['OLD', 'OLD'], 4, 3]);
     expect(owner.notices[0]).toMatch(/^inbox a keeps an event from teller a .* does not know B\./);
+    // The first new owner counts one attempt of each dead letter.
+    await owner.failover();
     const writes = owner.committed.length;
     await owner.failover();
     expect(owner.committed).toHaveLength(writes);

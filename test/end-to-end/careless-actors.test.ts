@@ -1,12 +1,18 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { MAX_CRASHES } from '../../src/actors/invocations.ts';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
-import { SOAK, soakOnly } from '../support/more.ts';
+import { soakOnly } from '../support/more.ts';
 
 /** Deploys and bugs of the user's code, on real nodes. */
 
-const ACTORS = ['--actors', 'test/support/careless.ts'];
+const ACTORS = [
+  '--actors',
+  'test/support/careless.ts',
+  '--step-timeout-ms',
+  '250',
+  '--executor-timeout-ms',
+  '2000',
+];
 const PATIENCE = { timeout: 100_000 };
 let nodes: ServedCluster;
 
@@ -43,11 +49,13 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
     'careless SPIN fails on SPIN: it has not returned within its deadline of 250 ms',
   );
   await expect(send('QUIT')).rejects.toThrow('fails on QUIT: a step must not call process.exit');
-  for (const type of ['LATER', 'BLOCK', 'QUOTE', 'STRAY']) await send(type);
-  for (const type of ['LATER', 'BLOCK'])
+  for (const type of ['LATER', 'BLOCK']) {
+    await send(type);
     await expect
       .poll(() => readActor(type), PATIENCE)
-      .toMatchObject({ status: 'error', error: expect.stringContaining('deadline') });
+      .toMatchObject({ status: 'error', error: expect.stringMatching(/deadline|has held the thread/) });
+  }
+  for (const type of ['QUOTE', 'STRAY']) await send(type);
   await expect.poll(() => readActor('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });
   const suspended = await client.actors('careless', { status: 'error' });
   expect(suspended.map(({ id }) => id)).toEqual(['BLOCK', 'LATER']);
@@ -61,22 +69,4 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
     context: { cents: 1 },
   });
   expect(ids.filter((id) => nodes.hasEnded(id))).toEqual([]);
-});
-
-it.runIf(SOAK)('an invocation that ends its process is suspended, and can be retried', async () => {
-  const actor = (await start('n1')).actor('careless', 'a');
-  const sent = actor.send({ type: 'EXIT' });
-  for (let ends = 0; ends < MAX_CRASHES; ends += 1) {
-    await expect.poll(() => nodes.hasEnded('n1'), PATIENCE).toBe(true);
-    nodes.run('n1', ...ACTORS);
-  }
-  await sent;
-  await expect
-    .poll(() => actor.getSnapshot(), PATIENCE)
-    .toMatchObject({ error: expect.stringContaining('it may kill its process') });
-  const retried = fetch(`${nodes.url('n1')}/actors/careless/a/retry`, { method: 'POST', body: '{}' }).catch(
-    () => null,
-  );
-  await expect.poll(() => nodes.hasEnded('n1'), PATIENCE).toBe(true);
-  await retried;
 });

@@ -1,10 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';
+import { codeOf } from '../server/in-process.ts';
 
 /**
  * Found by a review. On a slow link, `actorum serve` sent 256 KiB for every 8 KiB of a snapshot.
@@ -38,8 +37,7 @@ it('a snapshot takes few large chunks when the connection for large messages is 
     });
     const settings = { checkpointEntries: 10, trailingEntries: 0, retainedBytes: 0 };
     const node = new NetworkNode({
-      types: new ActorTypes([]),
-      sandbox: NO_SANDBOX,
+      ...codeOf(),
       id,
       voters,
       joins: false,

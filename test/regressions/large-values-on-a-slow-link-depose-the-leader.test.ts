@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
-import { NO_SANDBOX } from '../../src/actors/ports.ts';
 import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
+import { codeOf } from '../server/in-process.ts';
 
 // The bug: a value of 1 MB takes half a second on a link of 20 Mbit/s. Heartbeats waited behind it, so the followers
 // elected another leader, which sent the value again.
@@ -27,8 +26,7 @@ it('a follower starts no election while a long message arrives', async () => {
     volatileStorage().open('n1', voters, (opened) => resolve(opened as OpenedDisk));
   });
   const node = new NetworkNode({
-    types: new ActorTypes([]),
-    sandbox: NO_SANDBOX,
+    ...codeOf(),
     id: 'n1',
     voters,
     joins: false,

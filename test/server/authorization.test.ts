@@ -12,6 +12,7 @@ import { loadMachines } from '../../src/server/load-machines.ts';
 import { checkOptions } from '../../src/server/options.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
+import { codeOf } from './in-process.ts';
 import { onPostgres, sharedStore } from './own-nodes.ts';
 
 const SECRET = 'the-secret';
@@ -67,7 +68,7 @@ async function start(name: string, more = {}): Promise<Serving> {
   const options = { ...(await sharedStore(join(directory, name))), http: '127.0.0.1:0', authorize };
   const types = new ActorTypes([{ name: 'account', machine: account }]);
   const log = createLogger('silent');
-  const started = (await serve(checkOptions({ ...options, ...more }), types, log, false)) as Serving;
+  const started = (await serve(checkOptions({ ...options, ...more }), codeOf(types), log)) as Serving;
   await started.ready();
   return started;
 }
@@ -473,7 +474,7 @@ it.skipIf(onPostgres())('takes the hook from a module of --actors', async () => 
   ];
   const types = new ActorTypes(await loadMachines(files));
   const options = checkOptions({ dataDir: join(directory, 'c'), http: '127.0.0.1:0' });
-  const own = (await serve(options, types, createLogger('silent'), false)) as Serving;
+  const own = (await serve(options, codeOf(types), createLogger('silent'))) as Serving;
   onTestFinished(() => own.close());
   await own.ready();
   const statuses = ['mine', 'yours'].map(

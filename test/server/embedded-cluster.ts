@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { freePorts } from '../support/served-cluster.ts';
+import { codeOf } from './in-process.ts';
 
 /**
  * Nodes of `actorum serve` in the process of the test, until its end. They have real ports and data directories, and
@@ -61,7 +61,7 @@ export class EmbeddedCluster {
     const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', dataDir];
     const checked = readServeOptions([...own, ...arrival, ...options], {});
     const log = createLogger('info', (line) => this.#logs.set(id, this.log(id) + line));
-    const serving = checked && (await serve(checked, new ActorTypes([]), log, false));
+    const serving = checked && (await serve(checked, codeOf(), log));
     if (serving === null) throw new Error(`${id} has not started:\n${this.log(id)}`);
     serving.failures.subscribe((text) => log.error(text));
     this.#nodes.set(id, serving);

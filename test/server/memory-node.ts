@@ -9,6 +9,7 @@ import type { Change } from '../../src/stores/raft/change-history.ts';
 import type { NodeStatus, ServedNode, StoredItem } from '../../src/stores/raft/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
+import { codeOf } from './in-process.ts';
 
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */
 export class MemoryNode implements ServedNode {
@@ -18,6 +19,7 @@ export class MemoryNode implements ServedNode {
   readonly syncs = new Subject<number>();
   openRequests = 0;
   readonly actors = { types: new ActorTypes([]), changes: NEVER } as unknown as ServedNode['actors'];
+  readonly executor = codeOf().executor;
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
   readonly measurements = NEVER;

@@ -27,10 +27,10 @@ test.each<[NodeOptions, string, string, string]>([
   ],
   [{ heartbeatMs: 400 }, 'below electionTimeoutMs', '--heartbeat-ms 400', '--heartbeat-ms is 400'],
   [
-    { stepTimeoutMs: 600 },
-    'add electionTimeoutMs 800',
-    '--step-timeout-ms 600',
-    '--step-timeout-ms 600 is too',
+    { stepTimeoutMs: 600, executorTimeoutMs: 600 },
+    'below executorTimeoutMs, which is 600',
+    '--step-timeout-ms 600 --executor-timeout-ms 600',
+    '--step-timeout-ms is 600',
   ],
   [{ tls: { cert: 'c' } as never }, 'tls.key is missing', '--tls-cert c', '--tls-key is missing'],
   [{ tokenFile: '/none' }, 'tokenFile /none: ', '--token-file /none', '--token-file /none: '],
@@ -48,7 +48,7 @@ test.each<[unknown, string]>([
   [null, 'the argument is null; it takes an object'],
   [{ datadir: 'x' }, 'there is no option datadir; the options are id, '],
   [{ insecure: 'false' }, 'insecure is "false"; it takes true or false'],
-  [{ stepTimeoutMs: '250' }, 'stepTimeoutMs is "250"; it takes a whole number from 1 to 45000'],
+  [{ stepTimeoutMs: '250' }, 'stepTimeoutMs is "250"; it takes a whole number from 1 to 3600000'],
   [{ cluster: 'n1=h:1' }, 'cluster is "n1=h:1"; it takes names with addresses'],
   [{ dataDir: file('plain', '') }, `dataDir ${join(folder, 'plain')}: `],
 ])('startNode refuses %j', async (options, message) => {
@@ -76,4 +76,10 @@ test('serve prefers the command line to the environment, and that to the configu
     actors: ['a.ts', 'b.ts'],
   });
   expect(() => readServeOptions(['--http', '0.0.0.0:1'], environment)).toThrow('there is no TLS');
+});
+
+test('startNode refuses another runtime than Node.js', async () => {
+  Object.assign(process.versions, { bun: '1.3.0' });
+  const started = startNode({}).finally(() => Reflect.deleteProperty(process.versions, 'bun'));
+  await expect(started).rejects.toThrow('a node needs Node.js, and this is bun 1.3.0; start it with');
 });

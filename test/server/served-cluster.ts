@@ -73,9 +73,9 @@ export class ServedCluster {
   run(id: string, ...options: readonly string[]): void {
     const arrival = options.includes('--join') ? [] : ['--cluster', this.#members];
     const common = ['--id', id, '--http', this.#address(id)];
-    const place = ['--data-dir', join(this.directory, id)];
+    const place = options.includes('--store') ? [] : [...arrival, '--data-dir', join(this.directory, id)];
     const program = [...(this.#network?.within(id) ?? []), process.execPath, BUNDLE, 'serve'];
-    const [command = '', ...args] = [...program, ...common, ...arrival, ...place, ...options];
+    const [command = '', ...args] = [...program, ...common, ...place, ...options];
     const child = spawn(command, args);
     const served: Served = { process: child, output: this.output(id) };
     const note = (chunk: Buffer) => {

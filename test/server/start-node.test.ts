@@ -1,15 +1,17 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { order } from '../../examples/order/order.ts';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serving.ts';
+import type { bystander } from '../support/bystander.ts';
 import { freePorts } from '../support/served-cluster.ts';
+import { codeOf } from './in-process.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-node-'));
 let node: EmbeddedNode | null = null;
@@ -118,7 +120,7 @@ it('says when the outcome of a call is unknown', async () => {
 
 it('stops, even if its disk fails during the last sync', async () => {
   const options = checkOptions({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0' });
-  const serving = (await serve(options, new ActorTypes([]), createLogger('silent'), false)) ?? expect.fail();
+  const serving = (await serve(options, codeOf(), createLogger('silent'))) ?? expect.fail();
   const { replica } = serving.node ?? expect.fail();
   await serving.ready();
   // The sync never ends.
@@ -129,7 +131,47 @@ it('stops, even if its disk fails during the last sync', async () => {
 
 it('says which option is wrong', async () => {
   await expect(startNode({ http: 'here' })).rejects.toThrow('http is "here"');
-  await expect(startNode({ stepTimeoutMs: 1000 })).rejects.toThrow(
-    'too long for the election timeout of 400 ms',
+  await expect(startNode({ actors: [7] as never })).rejects.toThrow(
+    'it takes the path of a module, or machines',
   );
+});
+
+it('runs the machines of a module in another process, with their schemas', async () => {
+  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', stopTimeoutMs: 0 };
+  await expect(startNode({ ...options, actors: 'none.ts' })).rejects.toThrow('there is no file "none.ts"');
+  const actors = new URL('../support/bystander.ts', import.meta.url);
+  const started = await startNode<{ bystander: typeof bystander }>({
+    ...options,
+    actors,
+    logLevel: 'silent',
+  });
+  node = started as never;
+  expect(await started.send('bystander', 'a', { type: 'LISTEN' })).toMatchObject({ value: 'listening' });
+  await expect(started.send('bystander', 'a', { type: 'PING', to: 5 })).rejects.toMatchObject({
+    status: 400,
+    issues: [{ path: ['to'] }],
+  });
+  const { components } = (await (await fetch(`${started.url}/openapi.json`)).json()) as {
+    components: { schemas: object };
+  };
+  expect(components.schemas).toHaveProperty(['bystander.event', 'properties', 'to', 'type'], 'string');
+});
+
+it('shows no step and no invocation the async context of a request', async () => {
+  const tenant = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const look = () => void seen.push(tenant.getStore());
+  const job = createMachine({
+    initial: 'idle',
+    states: {
+      idle: { on: { GO: { target: 'working', actions: look } } },
+      working: { invoke: { src: fromPromise(async () => look()), onDone: 'resting' } },
+      resting: { after: { 1: { actions: look } } },
+    },
+  });
+  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { job } };
+  const started = await tenant.run('first', () => startNode(options));
+  node = started as never;
+  await Promise.all(['a', 'b'].map((id) => tenant.run(id, () => started.send('job', id, { type: 'GO' }))));
+  await expect.poll(() => seen, { timeout: 60_000 }).toEqual(Array(6).fill(undefined));
 });

@@ -34,7 +34,6 @@ export const careless = createMachine({
         LATER: 'waiting',
         BLOCK: 'blocking',
         QUOTE: 'quoting',
-        EXIT: 'exiting',
         QUIT: { actions: () => process.exit(3) },
         STRAY: { actions: () => void setTimeout(() => JSON.parse('stray')) },
       },
@@ -46,7 +45,6 @@ export const careless = createMachine({
       const [stock, price] = [after(50), Promise.reject(new Error('no such article'))];
       return [await stock, await price];
     }),
-    exiting: calling(async () => process.exit(3)),
     done: {},
     failed: {},
   },

@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
 import type { ClientAnswer } from '../../../machines/maelstrom/events.ts';
-import type { ForwardedOutcome } from '../../../machines/operations.ts';
+import { ERROR, type ForwardedOutcome } from '../../../machines/operations.ts';
 import type {
   AdminRequest,
   ForwardRequest,
@@ -120,6 +120,11 @@ export class Requests {
     this.#steps = steps;
   }
 
+  /** @see RequestsSettings.deadlineMs */
+  get deadlineMs(): number {
+    return this.#settings.deadlineMs;
+  }
+
   /** The number of requests that are still waiting for a response. */
   get size(): number {
     return this.#open.reduce((sum, { context }) => sum + context.open, 0);
@@ -200,8 +205,12 @@ export class Requests {
   }
 
   /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */
-  takeResponse({ from, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
-    if (this.#incarnation.includes(incarnation)) this.#settle(outcomes, from, nowMs);
+  takeResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
+    if (!this.#incarnation.includes(incarnation)) return;
+    // A temporary refusal is in no log. It binds only its leader, and a later leader may have got a copy of the request.
+    const isBinding = ({ outcome }: ForwardedOutcome) =>
+      outcome.type !== 'error' || outcome.code !== ERROR.temporarilyUnavailable;
+    this.#settle(term >= this.#term ? outcomes : outcomes.filter(isBinding), from, nowMs);
   }
 
   /**

@@ -65,7 +65,8 @@ export type ActorHooks = {
   onCommit(change: ActorChange, index: number, term: number): void;
   /** Called when a restore from a backup begins, starts to abort, or ends. */
   onRestore(): void;
-  read(op: ReadActorOperation | StepLogOperation): Outcome;
+  /** Returns null if the outcome is not known yet. The runtime then reports `result` with its outcome later. */
+  read(op: ReadActorOperation | StepLogOperation, result: Omit<Result, 'outcome'>): Outcome | null;
 };
 
 /**
@@ -189,18 +190,21 @@ export class ReplicatedState {
       'a read is served from what was committed when it was confirmed',
       () => ({ index, appliedIndex: this.#appliedIndex }),
     );
-    return reads.map(({ origin, number, op, bytes }) => ({
-      origin,
-      number,
-      index: this.revision,
-      outcome:
-        op.type === 'members' || isAtMostOnce(op)
-          ? membersReply(context, op, this.#appliedIndex)
-          : this.isRestoring
-            ? RESTORING
-            : this.#perform(op),
-      room: bytes,
-    }));
+    const results: Result[] = [];
+    for (const read of reads) {
+      const { origin, number, bytes } = read;
+      const outcome = this.#answerRead(read, context);
+      if (outcome !== null) results.push({ origin, number, index: this.revision, outcome, room: bytes });
+    }
+    return results;
+  }
+
+  #answerRead({ origin, number, op, bytes }: QueuedRead, context: RaftContext): Outcome | null {
+    if (op.type === 'members' || isAtMostOnce(op)) return membersReply(context, op, this.#appliedIndex);
+    if (this.isRestoring) return RESTORING;
+    if (op.type !== 'look' && op.type !== 'step_log') return this.#perform(op);
+    if (this.actors === null) return NO_ACTORS;
+    return this.actors.read(op, { origin, number, index: this.revision, room: bytes });
   }
 
   /** Returns the local value of a key. The caller must check that this node is sufficiently up to date. */
@@ -289,7 +293,6 @@ export class ReplicatedState {
   }
 
   #perform(op: LoggedOperation | UnloggedOperation): Outcome {
-    if (op.type === 'look' || op.type === 'step_log') return this.actors?.read(op) ?? NO_ACTORS;
     const type = this.#types.get(op.type);
     invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
     return type.perform(op, this.revision);

@@ -1,5 +1,4 @@
 import type { ActorSummary, OutboxMessage } from '../../../machines/durable/changes.ts';
-
 import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import {
   type ActorFilter,
@@ -14,11 +13,13 @@ import {
   ABSENT,
   buildDeployError,
   buildReadOutcome,
+  type Refusal,
   SHOWN_UNDELIVERED,
   showActor,
   withUndelivered,
 } from '../../actors/reads.ts';
 import { nameOf } from '../../actors/record.ts';
+import type { Shown } from '../../actors/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
@@ -36,7 +37,7 @@ type Reads = Pick<
   ActorService,
   'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
 >;
-type ReadHost = Pick<OwnerHost, 'types' | 'sandbox' | 'hasOtherCode'>;
+type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
 type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
  * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
@@ -219,7 +220,9 @@ function openActorRead(database: Database, read: Query, host: ReadHost): Reads['
       index: found.position,
     });
     if (found.view === null) return answer(ABSENT);
-    const actor = showActor({ ...host, wallMs }, name, decodeRowColumns(found));
+    const row = decodeRowColumns(found);
+    const actor = await new Promise<Shown | Refusal>((resolve) => showActor(host, name, row, resolve));
+    if ('code' in actor) return { outcome: actor, index: null };
     if (actor.fault !== undefined && host.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };
     return answer(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));

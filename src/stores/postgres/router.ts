@@ -9,8 +9,10 @@ import {
   type Outcome,
 } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
+import type { Reply } from '../../actors/owner-idempotency.ts';
+import { START_SHARE } from '../../actors/ports.ts';
 import { nameOf } from '../../actors/record.ts';
-import { monotonicMs, NamedTimers } from '../../host/clock.ts';
+import { monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
@@ -21,7 +23,12 @@ import type { Topology, Worker, WorkerEvent } from './worker.ts';
 
 /** The messages that workers exchange over TCP. */
 type Message =
-  | { readonly type: 'request'; readonly number: number; readonly op: ActorOperation }
+  | {
+      readonly type: 'request';
+      readonly number: number;
+      readonly op: ActorOperation;
+      readonly startWithinMs: number;
+    }
   | { readonly type: 'answer'; readonly number: number; readonly outcome: Outcome; readonly index: number }
   /** The reply to a forwarded request when the receiving worker does not own the actor. That attempt had no effect. */
   | { readonly type: 'moved'; readonly number: number }
@@ -117,7 +124,7 @@ export class Router {
   receive(lines: readonly Line[], from: string): void {
     for (const { text, strings = [] } of lines) {
       const message = JSON.parse(strings.length === 0 ? text : lengthen({ text, strings })) as Message;
-      if (message.type === 'request') this.#serve(from, message.number, message.op);
+      if (message.type === 'request') this.#serve(from, message);
       else if (message.type === 'answer') this.#onAnswer(message);
       else if (message.type === 'moved') this.#onMoved(from, message.number);
       else if (message.type === 'outbox') this.#worker.fetchMessages();
@@ -134,10 +141,12 @@ export class Router {
   #dispatch(call: Call): void {
     const { number, name, op } = call;
     const { owner } = this.#worker;
+    const startWithinMs = call.endMs - (1 - START_SHARE) * REQUEST_MS - monotonicMs();
     if (owner !== null && this.#worker.holds(name)) {
       call.at = this.#own;
       call.copies += 1;
-      return owner.request(op, scopeKey(op, name), (outcome, index) => this.#end(number, outcome, index));
+      const reply: Reply = (outcome, index) => this.#end(number, outcome, index);
+      return owner.request(op, scopeKey(op, name), reply, wallMs() + startWithinMs);
     }
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
@@ -150,19 +159,20 @@ export class Router {
     }
     call.sentMs = monotonicMs();
     call.copies += 1;
-    this.#send(call.at, { type: 'request', number, op: call.op });
+    this.#send(call.at, { type: 'request', number, op: call.op, startWithinMs });
   }
 
-  #serve(from: string, number: number, op: ActorOperation): void {
+  #serve(from: string, { number, op, startWithinMs }: Extract<Message, { type: 'request' }>): void {
     const name = nameOf(op.actor, op.id);
     const { owner } = this.#worker;
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
     const request = { from, number };
     this.#served.set(request, name);
-    owner.request(op, scopeKey(op, name), (outcome, index) => {
+    const reply: Reply = (outcome, index) => {
       this.#served.delete(request);
       this.#send(from, { type: 'answer', number, outcome, index });
-    });
+    };
+    owner.request(op, scopeKey(op, name), reply, wallMs() + startWithinMs);
   }
 
   #onAnswer({ number, outcome, index }: Extract<Message, { type: 'answer' }>): void {

@@ -5,11 +5,12 @@ import {
   type OwnershipEffect,
   type OwnershipEvent,
   ownershipMachine,
+  shareOf,
 } from '../../../machines/durable/ownership.machine.ts';
 import { unavailable } from '../../actors/errors.ts';
 import { Owner } from '../../actors/owner.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../host/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { packageVersion } from '../../host/package.ts';
@@ -18,7 +19,7 @@ import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
-import { encodeClientId, PARTITIONS } from './rows.ts';
+import { encodeClientId, PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
 
@@ -49,7 +50,9 @@ export type Topology = {
   readonly owners: readonly (string | null)[];
 };
 
-export type WorkerOptions = Pick<OwnerHost, 'types' | 'sandbox' | 'maxPromises' | 'monitor' | 'notify'> & {
+export type WorkerOptions = Pick<OwnerHost, 'types' | 'executor' | 'maxPromises' | 'measure' | 'notify'> & {
+  /** The longest wait for running promises before their partitions move. */
+  readonly stopTimeoutMs: number;
   /**
    * Resolves to the address at which other workers reach this one, once its ports are bound and the schema is prepared.
    * The worker joins the cluster only then. Resolves to null if the worker stops before.
@@ -94,6 +97,7 @@ const LONGEST_TICK_MS = 500;
 const WORTH_A_BATCH = 16;
 const WORTH_TWO_BATCHES = 40;
 const DRAIN_POLL_MS = 2;
+const PROMISES_POLL_MS = 50;
 const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** A database outage is logged as a warning only after SQL statements have been failing for this long. */
 const OUTAGE_MS = 500;
@@ -140,6 +144,9 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
+  #isLeaving = false;
+  /** When this worker began to wait for the promises of partitions that it gives up; null while it does not. */
+  #windingDownMs: number | null = null;
   #codes: readonly Code[] = [];
   #skipped: Topology['skipped'] = [];
   /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
@@ -228,8 +235,10 @@ export class Worker {
     this.#ownership?.store.fetchMessages();
   }
 
-  /** Shuts the worker down: commits pending actor steps, releases all partitions, and stops all running invocations. */
-  stop(): Promise<void> {
+  /** Shuts the worker down: lets running promises finish, commits pending steps, and releases all partitions. */
+  async stop(): Promise<void> {
+    this.#isLeaving = true;
+    while (this.failure === null && this.#awaitsPromises(() => true)) await sleep(PROMISES_POLL_MS);
     this.#tell({ type: 'stop' });
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
   }
@@ -240,6 +249,31 @@ export class Worker {
     this.failure = reason;
     this.failures.next(reason);
     this.#tell({ type: 'stop' });
+  }
+
+  /**
+   * Lets the promises of actors that will move finish, while this worker still serves them.
+   * @returns whether some still run, and the stop timeout is not over
+   */
+  #awaitsPromises(isLeaving: (name: string) => boolean): boolean {
+    this.#windingDownMs ??= monotonicMs();
+    const isRunning = this.#ownership?.owner.windDown(isLeaving) === true;
+    return isRunning && monotonicMs() < this.#windingDownMs + this.#options.stopTimeoutMs;
+  }
+
+  /** Prepares to give up the partitions above this worker's share. Returns whether their promises still run. */
+  #windDownSurplus(share: number): boolean {
+    if (this.#isLeaving) return !this.isStopping;
+    const surplus = new Set(this.#chart.snapshot.context.held.slice(share).map(([partition]) => partition));
+    if (surplus.size > 0) return this.#awaitsPromises((name) => surplus.has(partitionOf(name)));
+    this.#endWindDown();
+    return false;
+  }
+
+  #endWindDown(): void {
+    if (this.#windingDownMs === null || this.#isLeaving) return;
+    this.#windingDownMs = null;
+    this.#ownership?.owner.windDown(() => false);
   }
 
   get #tickMs(): number {
@@ -264,7 +298,7 @@ export class Worker {
     else if (effect.type === 'release') ownership.session.run(() => this.#release(ownership, effect));
     else if (effect.claims.length > 0) {
       ownership.store.adopt(effect.claims);
-      ownership.owner.pollTimers();
+      ownership.owner.adopt();
       this.events.next({ type: 'adopted' });
     }
   }
@@ -369,8 +403,7 @@ export class Worker {
       // Check the lease explicitly: after a process pause, this callback may run before the lease expiry timer fires.
       if (!this.hasLease) return;
       const { owner, store } = this.#ownership as Ownership;
-      const most = stepsToRun(owner.queued, store.isCommitting);
-      if (most !== null) owner.work(most);
+      owner.work(countTurns(owner.queued, store.isCommitting));
     });
   }
 
@@ -402,14 +435,14 @@ export class Worker {
     // Poll the outbox on every lease renewal, in case a notification from the sending worker was lost.
     store.fetchMessages();
     this.#wake();
-    this.#tell({
-      type: 'renewed',
+    const renewal = {
       total: PARTITIONS,
       free: owners.filter((one) => one === null).length,
       sessions: sessions.length,
       rank: sessions.findIndex((one) => one.session === session.id),
       owned: owners.flatMap((one, partition) => (one === session.id ? partition : [])),
-    });
+    };
+    this.#tell({ type: 'renewed', ...renewal, awaitsPromises: this.#windDownSurplus(shareOf(renewal)) });
   }
 
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {
@@ -439,6 +472,7 @@ export class Worker {
     const { database, log } = this.#options;
     owner.drop();
     store.drop();
+    this.#endWindDown();
     await session.retry(() =>
       isLast
         ? database.call('end_sessions', [session.id])
@@ -452,8 +486,8 @@ export class Worker {
   #abandon({ session, store, owner }: Ownership): void {
     this.#ownership = null;
     if (session.hasCommitted) this.#known = { session: session.id, index: session.confirmedIndex };
-    const invocations = owner.close();
-    while (invocations.hasWork) invocations.work();
+    owner.close();
+    this.#windingDownMs = null;
     session.close();
     this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
   }
@@ -498,11 +532,11 @@ export class Worker {
   }
 }
 
-/** Returns the maximum number of queued actor steps to run now, or null to wait for the in-flight commit to finish. */
-function stepsToRun(queued: number, isCommitting: boolean): number | null {
+/** Returns how many of the waiting actors get a turn now. It is 0 to wait for the in-flight commit to finish. */
+function countTurns(queued: number, isCommitting: boolean): number {
   // While a commit is in flight, wait for more steps unless enough are queued. Each batch has a fixed cost, and a new
   // batch could not be committed yet anyway.
-  if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : null;
+  if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : 0;
   // Run only half of a long queue, so that the database commits that half while the worker runs the rest. Otherwise all
   // clients get their responses at once and send their next requests at once, so the worker and the database take turns
   // being idle.

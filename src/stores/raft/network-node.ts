@@ -2,11 +2,11 @@ import { type Observable, Subject } from 'rxjs';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { isMember } from '../../../machines/raft/membership.ts';
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
-import { ActorMonitor, type Measurement } from '../../actors/actor-monitor.ts';
+import type { Measurement } from '../../actors/actor-monitor.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { notSupported } from '../../actors/errors.ts';
-import type { Sandbox } from '../../actors/ports.ts';
+import type { Executor } from '../../actors/executor/executor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
@@ -43,7 +43,7 @@ export type NetworkNodeOptions = {
   readonly transport: PeerTransport;
   readonly clusterName: string;
   readonly types: ActorTypes;
-  readonly sandbox: Sandbox;
+  readonly executor: Executor;
   readonly maxPromises?: number;
   readonly settings: Partial<RaftSettings>;
 };
@@ -77,14 +77,14 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
 
   constructor(options: NetworkNodeOptions) {
-    const { id, voters, joins, storage, transport, types, sandbox, maxPromises, settings } = options;
+    const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
     const [streams, syncs] = [new Streams(), new Subject<number>()];
     const timers = new NamedTimers(
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
       MAX_TRANSFER_DELAYS,
     );
     const wire = new PeerWire(id, transport, LIN_KV, streams);
-    const monitor = new ActorMonitor();
+    const measurements = new Subject<Measurement>();
     super(
       id,
       voters,
@@ -95,9 +95,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         timers,
         wire,
         defer: afterThisTurn,
-        sandbox,
+        executor,
         maxPromises,
-        monitor,
+        measure: (measurement) => measurements.next(measurement),
       },
       {
         workload: 'ryw-kv',
@@ -118,7 +118,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#wire = wire;
     this.#timers = timers;
     this.syncs = syncs.asObservable();
-    this.measurements = monitor.measurements.asObservable();
+    this.measurements = measurements.asObservable();
     this.applied = streams.applied.asObservable();
     const { space = null, isManualInit = false } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);

@@ -8,8 +8,7 @@ import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { unavailable } from '../../actors/errors.ts';
-import type { OwnerHost, Sandbox } from '../../actors/ports.ts';
-import { formatName } from '../../actors/step.ts';
+import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/ports.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { Member } from '../../replica/member.ts';
 import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../../replica/raft/backup.ts';
@@ -34,10 +33,9 @@ import type { NodeStatus, StoredItem } from './served-node.ts';
  * needed to run actors.
  */
 export type ClusterPorts = Omit<Ports, 'disk'> &
-  Pick<OwnerHost, 'maxPromises' | 'monitor'> & {
+  Pick<OwnerHost, 'executor' | 'maxPromises' | 'measure'> & {
     /** Calls `run` after all input that has already arrived has been passed to the node. */
     defer(run: () => void): void;
-    readonly sandbox: Sandbox;
   };
 
 export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
@@ -52,6 +50,7 @@ const SWEEP_MS = 10;
 const RELEASE_MS = 1000;
 const HANDOVER_MS = 3000;
 const POLL_MS = 5;
+const PROMISES_POLL_MS = 50;
 /**
  * While a commit is in flight, the leader waits for this many requests to accumulate before it submits them as a batch.
  * It waits at most `LINGER_MS`.
@@ -78,6 +77,7 @@ export class ClusterNode implements NodeCore {
   readonly id: string;
   readonly replica: RaftReplica;
   readonly actors: NodeActors;
+  readonly executor: OwnerHost['executor'];
   readonly changes: Observable<Change | null>;
   /** Emits the responses to the requests passed to `submit`. */
   readonly answers = new Subject<readonly ClientAnswer[]>();
@@ -88,7 +88,6 @@ export class ClusterNode implements NodeCore {
   readonly failures: Observable<string>;
   readonly #ports: ClusterPorts;
   readonly #changes = new Subject<RegisterChange | null>();
-  readonly #notify: (notice: Notice) => void;
   readonly #disk: OpenedDisk['disk'];
   readonly #member: Member;
   readonly #durable: RaftActors;
@@ -121,7 +120,8 @@ export class ClusterNode implements NodeCore {
     const notify = (notice: Notice) => emit(streams.notices, notice);
     this.id = id;
     this.#ports = ports;
-    this.#notify = notify;
+    this.executor = ports.executor;
+    listen(ports.executor.notices, notify);
     this.#disk = storage.disk;
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
@@ -274,21 +274,23 @@ export class ClusterNode implements NodeCore {
     };
   }
 
-  /** Logs an uncaught error thrown by user code. `actor` is null if the error cannot be attributed to an actor. */
-  reportStray(actor: string | null, text: string): void {
-    this.#notify({
-      kind: 'failed actor',
-      actor: actor ?? undefined,
-      text: `${actor === null ? 'a module of --actors' : formatName(actor)}: ${text}`,
-    });
+  /**
+   * Prepares for a graceful shutdown. If this node is the leader, it lets running promises finish, and then transfers
+   * leadership to the most up-to-date voter. Calls `done` once, when the transfer has finished or timed out.
+   * @param stopTimeoutMs the longest wait for promises
+   */
+  handOver(done: () => void, stopTimeoutMs = STOP_TIMEOUT_MS): void {
+    const { timers, nowMs } = this.#ports;
+    const endMs = nowMs() + stopTimeoutMs;
+    const wait = () => {
+      if (this.failure !== null) return done();
+      if (this.#durable.windDown() && nowMs() < endMs) timers.set('handover', PROMISES_POLL_MS, wait);
+      else this.#transfer(done);
+    };
+    wait();
   }
 
-  /**
-   * Prepares for a graceful shutdown. If this node is the leader, it transfers leadership to the most up-to-date voter.
-   * Calls `done` once, when the transfer has finished or timed out.
-   */
-  handOver(done: () => void): void {
-    if (this.failure !== null) return done();
+  #transfer(done: () => void): void {
     const { timers, nowMs } = this.#ports;
     const endMs = nowMs() + RELEASE_MS;
     this.#endLinger();

@@ -1,5 +1,5 @@
 import { Subject } from 'rxjs';
-import { type ActorChange, type ActorRow, bytesOf, countMessage } from '../../../machines/durable/changes.ts';
+import { type ActorChange, bytesOf, countMessage } from '../../../machines/durable/changes.ts';
 import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
   decodeIdempotencyKey,
@@ -12,7 +12,7 @@ import type { Entry, OwnerRequest } from '../../../machines/raft/events.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
 import { Owner } from '../../actors/owner.ts';
-import type { Backlog, OwnerHost } from '../../actors/ports.ts';
+import { type Backlog, type OwnerHost, START_SHARE } from '../../actors/ports.ts';
 import {
   ABSENT,
   buildReadOutcome,
@@ -25,11 +25,13 @@ import { showAsStored } from '../../actors/step.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
+import type { StoredActor } from '../../protocol/stored-actors.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
 import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
+import { ForwardedRequests, type TimedRequest } from './forwarded-requests.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further
@@ -43,6 +45,7 @@ type Ownership = {
   readonly term: number;
   readonly owner: Owner;
   readonly timers: DueTimers<string>;
+  readonly requests: ForwardedRequests;
   /**
    * Entries not yet appended to the Raft log. They are retried if the append is rejected, as during a leadership
    * transfer.
@@ -71,13 +74,8 @@ export class RaftActors implements ActorHooks {
   readonly #nonce: string;
   /** The term in which this node is currently the leader, or null if it is not the leader. */
   #ledTerm: number | null = null;
-  #early: OwnerRequest[] = [];
+  #early: TimedRequest[] = [];
   #ownership: Ownership | null = null;
-  /**
-   * Cleanup tasks that are still stopping actor invocations. A task is added when this node stops running the actors,
-   * because it has lost leadership or begun a restore.
-   */
-  #closing: ReturnType<Owner['close']>[] = [];
   #results: Result[] = [];
   /**
    * Incremented whenever a backup restore starts or ends. Each time the leader starts the actors, it needs a unique
@@ -96,8 +94,10 @@ export class RaftActors implements ActorHooks {
     listen(streams.applied, () => this.#answer());
     listen(replica.ownerRequests, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
-      if (this.#ownership !== null) this.#submit(this.#ownership.owner, requests);
-      else if (this.#early.length < MAX_EARLY) this.#early.push(...requests);
+      const endMs = host.wallMs() + START_SHARE * replica.requests.deadlineMs;
+      const timed = requests.map((request) => ({ request, startByMs: endMs - request.ageMs }));
+      if (this.#ownership !== null) this.#submit(this.#ownership, timed);
+      else if (this.#early.length < MAX_EARLY) this.#early.push(...timed);
     });
   }
 
@@ -118,11 +118,7 @@ export class RaftActors implements ActorHooks {
    * `replica.endTurn` afterwards to flush the writes.
    */
   work(): void {
-    if (this.#closing.length > 0) {
-      for (const one of this.#closing) one.work();
-      this.#closing = this.#closing.filter(({ hasWork }) => hasWork);
-      this.#host.wake();
-    }
+    this.#answer();
     const { appliedTerm, isRestoring } = this.#replica.state;
     if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring)
       this.#beginOwnership(appliedTerm);
@@ -134,6 +130,11 @@ export class RaftActors implements ActorHooks {
     else this.#host.timers.set('actor commits', 20, this.#host.wake);
   }
 
+  /** Lets running promises finish before a planned stop. Returns whether some still run. */
+  windDown(): boolean {
+    return this.#ownership?.owner.windDown(() => true) ?? false;
+  }
+
   /** @see Owner.release */
   release(): void {
     this.#ownership?.owner.release();
@@ -142,7 +143,6 @@ export class RaftActors implements ActorHooks {
   /** Stops running actors on this node for good, and cancels their running invocations. */
   close(): void {
     this.#lead(null);
-    for (const one of this.#closing.splice(0)) while (one.hasWork) one.work();
   }
 
   /**
@@ -175,27 +175,32 @@ export class RaftActors implements ActorHooks {
   /**
    * Serves a linearizable read. Must be called only after a quorum has confirmed that this node is still the leader.
    */
-  read(op: ReadActorOperation | StepLogOperation): Outcome {
+  read(op: ReadActorOperation | StepLogOperation, result: Omit<Result, 'outcome'>): Outcome | null {
     if (op.type === 'step_log') return { type: 'read_ok', value: this.#readStepLog(op) };
-    return this.readActor(op, (name, row) => {
-      const shown = showActor(this.#host, name, row);
-      if (shown.fault !== undefined) this.#ownership?.owner.reportUnreadable(name, shown.fault);
-      return shown;
-    }) as Outcome;
+    const outcome = this.readActor(op);
+    if (outcome !== null) return outcome;
+    const name = nameOf(op.actor, op.id);
+    const stored = this.#replica.state.tables.get(name) as StoredActor;
+    const undelivered = this.#addUndelivered(name, ABSENT);
+    showActor(this.#host, name, stored.row, (shown) => {
+      if ('fault' in shown) this.#ownership?.owner.reportUnreadable(name, shown.fault as string);
+      const outcome =
+        'code' in shown ? shown : { ...undelivered, ...buildReadOutcome(shown, stored, this.#host.wallMs()) };
+      this.#results.push({ ...result, outcome });
+      this.#host.wake();
+    });
+    return null;
   }
 
   /**
    * Reads an actor from local state. The caller must ensure that this state is recent enough. Returns null if the actor
    * must first be migrated to the current version of its machine.
    */
-  readActor(
-    { actor, id }: ReadActorOperation,
-    show = (name: string, row: ActorRow) => showAsStored(this.#host.types, name, row),
-  ): Outcome | null {
+  readActor({ actor, id }: ReadActorOperation): Outcome | null {
     const name = nameOf(actor, id);
     const stored = this.#replica.state.tables.get(name);
     if (stored === null) return this.#addUndelivered(name, ABSENT);
-    const shown = show(name, stored.row);
+    const shown = showAsStored(this.#host.types, name, stored.row);
     return shown && this.#addUndelivered(name, buildReadOutcome(shown, stored, this.#host.wallMs()));
   }
 
@@ -226,7 +231,7 @@ export class RaftActors implements ActorHooks {
   }
 
   #endOwnership(): void {
-    if (this.#ownership !== null) this.#closing.push(this.#ownership.owner.close());
+    this.#ownership?.owner.close();
     this.#ownership = null;
     this.#host.wake();
   }
@@ -234,15 +239,25 @@ export class RaftActors implements ActorHooks {
   #beginOwnership(term: number): void {
     const timers = new DueTimers<string>();
     const owner = new Owner(this.#createStore(term, timers), this.#host);
-    this.#ownership = { term, owner, timers, unappended: [], callbacks: [], next: 0 };
-    this.#submit(owner, this.#early.splice(0));
+    this.#ownership = {
+      term,
+      owner,
+      timers,
+      requests: new ForwardedRequests(),
+      unappended: [],
+      callbacks: [],
+      next: 0,
+    };
+    this.#submit(this.#ownership, this.#early.splice(0));
   }
 
-  #submit(owner: Owner, requests: readonly OwnerRequest[]): void {
-    for (const { origin, number, op } of requests) {
-      owner.request(op, buildIdempotencyKey({ origin, number, op }), (outcome, index) =>
+  #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
+    for (const { request, startByMs } of timed) {
+      const { origin, number, op } = request;
+      const reply = requests.admit(request, (outcome, index) =>
         this.#results.push({ origin, number, index, outcome }),
       );
+      if (reply !== null) owner.request(op, buildIdempotencyKey(request), reply, startByMs);
     }
   }
 

@@ -4,6 +4,7 @@ import type { ClientOperation } from '../../../machines/operations.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Measurement } from '../../actors/actor-monitor.ts';
 import type { Answer } from '../../actors/actor-service.ts';
+import type { Executor } from '../../actors/executor/executor.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
@@ -88,6 +89,7 @@ export type ServedNode = {
    */
   readonly changes: Observable<Change | null>;
   readonly actors: NodeActors;
+  readonly executor: Executor;
   /** How far the leader's wall clock is ahead of this node's, in milliseconds. */
   readonly clockSkewMs: number;
   readonly notices: Observable<Notice>;

@@ -125,6 +125,14 @@ export type FaultyNode = {
   build?: number;
   /** Prepares a planned stop. */
   handOver?(): void;
+  /** The process that runs the user's machines. Only simulated nodes with actors have one. */
+  readonly executor?: FaultyExecutor | null;
+};
+
+export type FaultyExecutor = {
+  /** Makes the process stop all work. @returns a function that resumes it, unless the node has replaced it */
+  hang(): () => void;
+  kill(): void;
 };
 
 export type DiskCopy = readonly (readonly [key: string, value: unknown])[];

@@ -3,6 +3,7 @@ import { bitFlip } from './bit-flip.ts';
 import { clockSkew } from './clock-skew.ts';
 import { deploy } from './deploy.ts';
 import { diskFull } from './disk-full.ts';
+import { executorDies, executorHangs } from './executor.ts';
 import { falseMajority } from './false-majority.ts';
 import type { Fault } from './fault.ts';
 import { ioError } from './io-error.ts';
@@ -42,4 +43,6 @@ export const FAULTS: readonly Fault[] = [
   veryLate,
   deploy,
   falseMajority,
+  executorHangs,
+  executorDies,
 ];

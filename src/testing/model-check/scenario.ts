@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
-import { endOfInvocation } from '../../actors/invocations.ts';
+import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import { plainText } from '../../actors/values.ts';

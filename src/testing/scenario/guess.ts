@@ -3,7 +3,7 @@ import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../actors/actor-types.ts';
 import type { InvocationResult } from '../../actors/environment.ts';
-import { endOfInvocation } from '../../actors/invocations.ts';
+import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, nameOf, parseDetails } from '../../actors/record.ts';
 import { type Cause, step } from '../../actors/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';

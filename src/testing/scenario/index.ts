@@ -1,6 +1,6 @@
-import { openSandbox } from '../../actors/user-code.ts';
 import { afterThisTurn } from '../../host/clock.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
+import { runInProcess } from '../../server/executor/user-code.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import { loadScenario } from './load.ts';
 
@@ -16,17 +16,14 @@ export async function coreUnderTest(
   warn: (text: string) => void,
 ): Promise<NodeOptions['createCore']> {
   const { types } = await loadScenario(file);
-  const sandbox = openSandbox({
-    deadlineMs: DEADLINE_MS,
-    ownsProcess: true,
-    warn: (_actor, text) => warn(text),
-  });
+  const { executor } = runInProcess(types, { stepTimeoutMs: DEADLINE_MS }, true);
+  executor.notices.subscribe(({ text }) => warn(text));
   return (id, ids, memory, ports, options, streams) =>
     new ClusterNode(
       id,
       ids,
       memory,
-      { ...ports, defer: afterThisTurn, sandbox },
+      { ...ports, defer: afterThisTurn, executor },
       { ...options, types },
       streams,
     );

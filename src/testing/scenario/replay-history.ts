@@ -2,7 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ActorTypes } from '../../actors/actor-types.ts';
-import { endOfInvocation } from '../../actors/invocations.ts';
+import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { buildRow, listInvocations, nameOf, parseDetails, parseView, viewText } from '../../actors/record.ts';
 import { type Cause, type StepResult, step } from '../../actors/step.ts';
 import { plainText, revive } from '../../client/values.ts';

@@ -139,7 +139,8 @@ export class Replay {
       this.#attemptMs.set(actor, timeMs);
       this.#anyAttemptMs = timeMs;
     }
-    if (request !== undefined) {
+    // The owner also counts the attempts of steps in idempotency records.
+    if (request !== undefined && cause.type !== 'attempt' && cause.type !== 'suspend') {
       const first = this.requests.get(formatKey(request.idempotencyKey));
       if (first !== undefined)
         throw new Finding(

@@ -1,6 +1,5 @@
 import { invariant } from '../../../machines/assert.ts';
 import { sameJson } from '../../../machines/json.ts';
-import { NO_SANDBOX } from '../../actors/ports.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -10,6 +9,7 @@ import type { Scenario } from '../scenario/scenario.ts';
 import { actorsWorkload } from '../scenario/workload.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
+import { SimulatedExecutor } from './executor.ts';
 import type { SimulatedHost } from './host.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
@@ -30,7 +30,7 @@ export function simulatedCore(
       id,
       ids,
       memory,
-      { ...ports, defer, sandbox: NO_SANDBOX },
+      { ...ports, defer, executor: new SimulatedExecutor(types, ports) },
       { ...options, types },
       streams,
     );

@@ -11,7 +11,7 @@ import { type ActorStep, listen } from '../../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import { Prng } from '../../util/prng.ts';
-import type { DiskCopy, FaultyNode, WriteOutcome } from '../faults/fault.ts';
+import type { DiskCopy, FaultyExecutor, FaultyNode, WriteOutcome } from '../faults/fault.ts';
 import { DiskChecker } from './disk-checker.ts';
 import type { Opening, Refusal, SimulatedDrive } from './drive.ts';
 import { createDrive, type DriveOptions } from './journaled-drive.ts';
@@ -146,6 +146,10 @@ export class SimulatedHost implements FaultyNode {
 
   transferLeadership(to: string): void {
     this.node?.raftReplica?.transferLeadership(to);
+  }
+
+  get executor(): FaultyExecutor | null {
+    return (this.node?.core as { readonly executor?: FaultyExecutor } | null | undefined)?.executor ?? null;
   }
 
   handOver(): void {

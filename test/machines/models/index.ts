@@ -1,6 +1,7 @@
 import { broadcastTests } from './broadcast.model.ts';
 import { counterTests } from './counter.model.ts';
 import { durableActorTests } from './durable-actor.model.ts';
+import { executorTests } from './executor.model.ts';
 import { gSetTests } from './g-set.model.ts';
 import { gossipTests } from './gossip.model.ts';
 import { kafkaLogTests } from './kafka-log.model.ts';
@@ -37,6 +38,7 @@ export const MODELS: readonly ChartTests[] = [
   kafkaLogTests,
   transactionTests,
   durableActorTests,
+  executorTests,
   ownershipTests,
   readCommittedTests,
   uniqueIdsTests,

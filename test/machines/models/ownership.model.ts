@@ -28,9 +28,10 @@ function answersTo(state: string, held: number): readonly OwnershipEvent[] {
   if (state !== 'renewing') return [];
   return RANKS.flatMap(({ sessions, rank }) =>
     [Math.max(0, held - 1), held, TOTAL].flatMap((count) =>
-      [0, 1].map((free): OwnershipEvent => {
+      [0, 1].flatMap((free): OwnershipEvent[] => {
         const owned = claimsOf(count).map(([partition]) => partition);
-        return { type: 'renewed', total: TOTAL, free, sessions, rank, owned };
+        const renewed = { type: 'renewed', total: TOTAL, free, sessions, rank, owned } as const;
+        return [renewed, { ...renewed, awaitsPromises: true }];
       }),
     ),
   );
@@ -94,7 +95,7 @@ const reference: Reference<Machine> = () => {
       if (event.owned.length < held.length) abandon('outside', wait);
       else if (event.owned.length > held.length || (event.free > 0 && held.length < share))
         enter('acquiring', { type: 'acquire', share });
-      else if (held.length > share) drain(held.slice(share));
+      else if (held.length > share && !event.awaitsPromises) drain(held.slice(share));
       else enter('serving', wait);
     } else if (event.type === 'acquired') {
       enter('serving', { type: 'adopt', claims: event.claims.slice(held.length) }, wait);

@@ -45,7 +45,10 @@ const PORTABLE = [
 ];
 
 /** Parts of those folders that run only in Node. */
-const NODE_ONLY = ['^src/storage/files/', '^src/actors/(user-code|actor-monitor)\\.ts$'];
+const NODE_ONLY = [
+  '^src/storage/files/',
+  '^src/actors/(executor/(sandbox|task-board|watchdog)|actor-monitor)\\.ts$',
+];
 
 /** The files of src/cli/ that test or show something. All others belong to commands for production. */
 const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker-pool)[.-]';

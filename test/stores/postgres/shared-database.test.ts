@@ -6,6 +6,7 @@ import { checkOptions } from '../../../src/server/options.ts';
 import type { Serving } from '../../../src/server/running-node.ts';
 import { serve } from '../../../src/server/serving.ts';
 import { OldTransactions } from '../../../src/stores/postgres/old-transactions.ts';
+import { codeOf } from '../../server/in-process.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { register } from './machines.ts';
 import { DatabaseProxy } from './proxy.ts';
@@ -62,7 +63,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       const store = proxy.url.replace('app@', 'app:s3cret@').replace(/postgres$/, database);
       const options = checkOptions({ store, storeSchema, http: '127.0.0.1:0', actors: { register } });
       const types = new ActorTypes([{ name: 'register', machine: register }]);
-      const serving = (await serve(options, types, log, false)) as Serving;
+      const serving = (await serve(options, codeOf(types), log)) as Serving;
       onTestFinished(() => serving.close().then(() => proxy.end()));
       const startDatabase = () => {
         proxy.target = server.port;

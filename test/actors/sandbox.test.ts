@@ -5,10 +5,11 @@ import { expect, it } from 'vitest';
 function run(ownsProcess: boolean, code: string) {
   const program = `
     import { invariant } from './machines/assert.ts';
-    import { openSandbox } from './src/actors/user-code.ts';
+    import { openSandbox } from './src/actors/executor/sandbox.ts';
     import { ChartActor } from './src/runtime/chart-actor.ts';
     import { LiveActor } from './src/actors/live-actor.ts';
-    const sandbox = openSandbox({ deadlineMs: 20, ownsProcess: ${ownsProcess}, warn: (...line) => console.log(...line) });
+    const sandbox = openSandbox({ stepTimeoutMs: 200, ownsProcess: ${ownsProcess}, warn: (...line) => console.log(...line) });
+    const task = { actor: 't/a', id: 1 };
     ${code}`;
   const { status, stdout } = spawnSync(
     process.execPath,
@@ -22,14 +23,14 @@ it.each([
   [
     'of an actor is logged with it',
     false,
-    `sandbox.as('t/a', () => Promise.reject(new Error(7)))`,
+    `sandbox.as(task, () => Promise.reject(new Error(7)))`,
     [0, 't/a unhandled rejection: Error: 7'],
   ],
   ['of a module is logged', true, 'Promise.reject(new Error(7))', [0, 'null unhandled rejection: Error: 7']],
   [
     'of a module is logged, also if a step has created it',
     true,
-    `let error; sandbox.run(() => { error = new Error(7) }); Promise.reject(error)`,
+    `let error; sandbox.limit(() => { error = new Error(7) }); Promise.reject(error)`,
     [0, 'null unhandled rejection: Error: 7'],
   ],
   [
@@ -51,13 +52,13 @@ it.each([
   [
     'of an assertion ends the process',
     true,
-    `sandbox.as('t/a', () => setTimeout(() => invariant(false, 'rule')))`,
+    `sandbox.as(task, () => setTimeout(() => invariant(false, 'rule')))`,
     [1, ''],
   ],
   [
     'of our code ends the process, also after an interrupted step',
     true,
-    `sandbox.run(() => sandbox.as('t/a', () => { for (;;); })); setTimeout(() => new ChartActor('a').snapshot)`,
+    `sandbox.limit(() => sandbox.as(task, () => { for (;;); })); setTimeout(() => new ChartActor('a').snapshot)`,
     [1, ''],
   ],
 ])('a stray error %s', (_, ownsProcess, code, ending) => {
@@ -70,7 +71,7 @@ it('lets a minor collection free the objects of a batch and of its actors', () =
     setFlagsFromString('--expose-gc');
     const gc = (await import('node:vm')).runInNewContext('gc');
     const oldBytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size;
-    const batch = (nowMs) => sandbox.run(() => new LiveActor({ environment: { runsActions: true } }, {}, 't/a', { nowMs }));
+    const batch = (nowMs) => sandbox.limit(() => new LiveActor({ environment: { runsActions: true } }, {}, 't/a', { nowMs }));
     gc();
     const before = oldBytes();
     for (let count = 0; count < 100; count += 1) {
@@ -79,4 +80,23 @@ it('lets a minor collection free the objects of a batch and of its actors', () =
     }
     console.log(oldBytes() - before < 4e6)`;
   expect(run(true, code)).toEqual([0, 'true\n']);
+});
+
+it('interrupts a step with its stack, and does not count the time at a breakpoint', () => {
+  const code = `
+    const { Worker } = await import('node:worker_threads');
+    const attached = new Worker(\`import('node:inspector').then(async ({ Session }) => {
+      const { parentPort } = await import('node:worker_threads');
+      const session = new Session();
+      session.connectToMainThread();
+      session.once('Debugger.paused', () => setTimeout(() => session.disconnect(), 1000));
+      session.post('Debugger.enable', () => parentPort.postMessage(''));
+      parentPort.on('message', () => {});
+    })\`, { eval: true, execArgv: [] });
+    await new Promise((resolve) => attached.once('message', resolve));
+    const paused = sandbox.limit(() => sandbox.as(task, () => { debugger; }));
+    const { stack } = sandbox.limit(() => sandbox.as(task, function spin() { for (;;); }));
+    console.log(paused, stack.includes('at spin'));
+    await attached.terminate()`;
+  expect(run(false, code)).toEqual([0, 'null true\n']);
 });

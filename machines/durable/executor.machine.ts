@@ -1,0 +1,192 @@
+import { setup } from 'xstate';
+import { chartActions } from '../chart.ts';
+
+/**
+ * How a node supervises its executor, the process that runs the user's code. The node restarts an executor that ends or
+ * stops answering, and decides which actor caused that (Armstrong 2003, Making reliable distributed systems in the presence
+ * of software errors, 5.2).
+ *
+ * The chart counts ticks of the node's timer instead of reading a clock. So a pause of the node is not blamed on the executor.
+ */
+
+/** A piece of the user's code, and the actor for which it runs. */
+export type Task = {
+  readonly actor: string;
+  /** The id of the step or call; 0 for an invocation. */
+  readonly id: number;
+};
+
+/** Why an executor has ended. */
+export type Ending = {
+  /** Continues a sentence about the code, such as `it has called process.exit(1)`. */
+  readonly reason: string;
+  readonly stack?: string | undefined;
+  /** The task that was running; `module` for code outside of all tasks; null if that is unknown, or if none ran. */
+  readonly suspect: Task | 'module' | null;
+  /** The suspect has caused the end. After a signal this is false, because another process may have sent it. */
+  readonly isCertain: boolean;
+};
+
+export type ExecutorContext = {
+  /** A running executor is killed after this many ticks without a heartbeat. */
+  readonly maxSilentTicks: number;
+  /** The ticks since the latest heartbeat, or since the state was entered. */
+  readonly ticks: number;
+  /** An executor has loaded the user's modules at least once. */
+  readonly hasLoaded: boolean;
+  /** The starts that have failed in a row. */
+  readonly failedStarts: number;
+  /** An executor has ended for an unknown reason. Later ones report each task before it runs, which costs time. */
+  readonly reportsTasks: boolean;
+  /** The suspects of the latest uncertain endings, oldest first. */
+  readonly suspects: readonly Ending['suspect'][];
+};
+
+export type ExecutorEvent =
+  | { readonly type: 'loaded' }
+  | { readonly type: 'heartbeat' }
+  | { readonly type: 'tick' }
+  | { readonly type: 'ended'; readonly ending: Ending }
+  /** The node no longer owns the actors whose code this executor has run. */
+  | { readonly type: 'ownership.ended' }
+  | { readonly type: 'stop' };
+
+export type ExecutorEffect =
+  | { readonly type: 'spawn'; readonly reportsTasks: boolean }
+  /** Send `tick` after this many tick intervals. */
+  | { readonly type: 'wait'; readonly ticks: number }
+  | { readonly type: 'ping' }
+  /** Send the commands that have waited for an executor. */
+  | { readonly type: 'resume' }
+  /** Ask the executor to stop its invocations and to exit. */
+  | { readonly type: 'finish' }
+  | { readonly type: 'kill' }
+  /** All running work is lost. Suspend the culprit, and start the other work again. */
+  | { readonly type: 'recover'; readonly ending: Ending; readonly culprit: Ending['suspect'] }
+  /** The user's modules cannot be loaded. */
+  | { readonly type: 'complain'; readonly ending: Ending };
+
+export const TICK_MS = 250;
+/** The time to exit after `finish`: one second. */
+const FINISH_TICKS = 4;
+/** The time to load the modules again: one minute. The first start has no limit. */
+const LOAD_TICKS = 240;
+const MAX_BACKOFF_TICKS = 20;
+const MAX_SUSPECTS = 8;
+
+/** An uncertain suspect is the culprit if it was also the suspect of an earlier ending. */
+function findCulprit({ suspects }: ExecutorContext, { suspect, isCertain }: Ending): Ending['suspect'] {
+  return isCertain || suspects.some((one) => isSame(one, suspect)) ? suspect : null;
+}
+
+function isSame(a: Ending['suspect'], b: Ending['suspect']): boolean {
+  if (a === null || b === null || a === 'module' || b === 'module') return a === b;
+  return a.actor === b.actor && a.id === b.id;
+}
+
+function rememberSuspect(context: ExecutorContext, ending: Ending): Partial<ExecutorContext> {
+  const { suspect, isCertain } = ending;
+  if (isCertain) return {};
+  if (suspect === null) return { reportsTasks: true };
+  const others = context.suspects.filter((one) => !isSame(one, suspect));
+  const isCulprit = findCulprit(context, ending) !== null;
+  return { reportsTasks: true, suspects: isCulprit ? others : [...others, suspect].slice(-MAX_SUSPECTS) };
+}
+
+const { update, effects, guard } = chartActions<ExecutorContext, ExecutorEvent, ExecutorEffect>();
+
+const AWAIT_EXIT = [{ guard: 'isSlowToExit', actions: 'kill' }, { actions: ['countTick', 'wait'] }] as const;
+
+export const executorMachine = setup({
+  types: {
+    context: {} as ExecutorContext,
+    events: {} as ExecutorEvent,
+    emitted: {} as ExecutorEffect,
+    input: {} as { readonly maxSilentTicks: number },
+  },
+  actions: {
+    countTick: update(({ ticks }) => ({ ticks: ticks + 1 })),
+    clearTicks: update(() => ({ ticks: 0 })),
+    noteLoad: update(() => ({ hasLoaded: true, failedStarts: 0, ticks: 0 })),
+    noteFailedStart: update(({ failedStarts }) => ({ failedStarts: failedStarts + 1 })),
+    rememberSuspect: update('ended', (context, { ending }) => ({
+      ...rememberSuspect(context, ending),
+      ticks: 0,
+    })),
+    spawn: effects(({ reportsTasks }) => [{ type: 'spawn', reportsTasks }]),
+    wait: effects(() => [{ type: 'wait', ticks: 1 }]),
+    backOff: effects(({ failedStarts }) => [
+      { type: 'wait', ticks: Math.min(MAX_BACKOFF_TICKS, 2 ** (failedStarts - 1)) },
+    ]),
+    ping: effects(() => [{ type: 'ping' }]),
+    resume: effects(() => [{ type: 'resume' }]),
+    finish: effects(() => [{ type: 'finish' }]),
+    kill: effects(() => [{ type: 'kill' }]),
+    recover: effects('ended', (context, { ending }) => [
+      { type: 'recover', ending, culprit: findCulprit(context, ending) },
+    ]),
+    complain: effects('ended', (_context, { ending }) => [{ type: 'complain', ending }]),
+  },
+  guards: {
+    hasLoaded: guard(({ hasLoaded }) => hasLoaded),
+    isSilent: guard(({ ticks, maxSilentTicks }) => ticks >= maxSilentTicks),
+    isSlowToLoad: guard(({ ticks, hasLoaded }) => hasLoaded && ticks >= LOAD_TICKS),
+    isSlowToExit: guard(({ ticks }) => ticks >= FINISH_TICKS),
+  },
+}).createMachine({
+  id: 'executor',
+  description: "The process that runs the user's code, as its node supervises it.",
+  context: ({ input }) => ({
+    maxSilentTicks: input.maxSilentTicks,
+    ticks: 0,
+    hasLoaded: false,
+    failedStarts: 0,
+    reportsTasks: false,
+    suspects: [],
+  }),
+  initial: 'starting',
+  states: {
+    starting: {
+      description: "A new process loads the user's modules. Steps wait, and the node serves all else.",
+      entry: ['spawn', 'wait'],
+      on: {
+        loaded: { target: 'running', actions: 'noteLoad' },
+        tick: [{ guard: 'isSlowToLoad', actions: 'kill' }, { actions: ['countTick', 'wait'] }],
+        ended: [
+          { guard: 'hasLoaded', target: 'backingOff', actions: ['complain', 'noteFailedStart'] },
+          { target: 'stopped', actions: 'complain' },
+        ],
+        stop: { target: 'stopped', actions: 'kill' },
+      },
+    },
+    backingOff: {
+      description: 'The modules have failed to load. The node tries again, each time after a longer wait.',
+      entry: 'backOff',
+      on: { tick: { target: 'starting', actions: 'clearTicks' }, stop: 'stopped' },
+    },
+    running: {
+      description:
+        'Runs steps and invocations. Its watchdog thread answers pings, and ends the process if one actor holds it.',
+      entry: ['wait', 'resume'],
+      on: {
+        heartbeat: { actions: 'clearTicks' },
+        tick: [{ guard: 'isSilent', actions: 'kill' }, { actions: ['countTick', 'wait', 'ping'] }],
+        ended: { target: 'starting', actions: ['recover', 'rememberSuspect'] },
+        'ownership.ended': 'retiring',
+        stop: 'stopping',
+      },
+    },
+    retiring: {
+      description:
+        'Another node may run these actors now. A new process ends all that ignores its abort signal.',
+      entry: ['clearTicks', 'wait', 'finish'],
+      on: { tick: AWAIT_EXIT, ended: { target: 'starting', actions: 'clearTicks' }, stop: 'stopping' },
+    },
+    stopping: {
+      description: 'The node stops. The process gets a second to exit.',
+      entry: ['clearTicks', 'wait', 'finish'],
+      on: { tick: AWAIT_EXIT, ended: 'stopped' },
+    },
+    stopped: { description: 'There is no process, and none starts.', type: 'final' },
+  },
+});

@@ -1,0 +1,244 @@
+import type { AnyEventObject } from 'xstate';
+import type { AttemptOutcome, TracedAttempt } from '../actor-monitor.ts';
+import type { ActorType } from '../actor-types.ts';
+import { CommittedRefs } from '../committed-refs.ts';
+import type { InvocationResult } from '../environment.ts';
+import { LiveActor, type StepContext } from '../live-actor.ts';
+import { load } from '../persistence.ts';
+import { splitName } from '../record.ts';
+import type { Source } from '../sources.ts';
+import { formatName, type StepResult } from '../step.ts';
+import { describeError } from '../values.ts';
+import * as xstate from '../xstate-internals.ts';
+import type { RunnerHost } from './ports.ts';
+import type { AttemptOrder, Report } from './protocol.ts';
+
+type AttemptsHost = RunnerHost & {
+  createContext(epoch: string, token: string): StepContext;
+  report(report: Report): void;
+  /** Queues a call into an actor's user code. */
+  enqueue(actor: string, run: () => void): void;
+};
+
+/** An actor that has open invocations as of its latest commit. */
+type InvokingActor = {
+  readonly refs: CommittedRefs;
+  /** By the key of the invocation. */
+  readonly running: Map<string, Attempt>;
+  /** The events for callbacks that have not started yet, by the key of the invocation. */
+  readonly early: Map<string, AnyEventObject[]>;
+};
+
+type Attempt = {
+  readonly order: AttemptOrder;
+  readonly actor: InvokingActor;
+  readonly source: Source;
+  readonly traced: TracedAttempt | undefined;
+  work?: xstate.Work;
+  /** How the attempt has ended. Undefined while it runs. */
+  outcome?: AttemptOutcome;
+  error?: unknown;
+};
+
+const MAX_ERROR_LENGTH = 500;
+
+/**
+ * Runs the user's promises, callbacks and observables in the executor. `Invocations` in the node decides when each
+ * attempt starts and stops.
+ */
+export class Attempts {
+  readonly #host: AttemptsHost;
+  readonly #actors = new Map<string, InvokingActor>();
+  readonly #attempts = new Map<number, Attempt>();
+
+  constructor(host: AttemptsHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Passes a committed step to the actor's invocations: its snapshots to subscribers, and its events to callbacks.
+   * @param keys the invocations that are open after the step
+   */
+  follow(name: string, keys: readonly string[], { live, forCallbacks = [] }: StepResult): void {
+    const actor = this.#getActor(name);
+    const onError = (error: unknown) =>
+      this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
+    if (live !== undefined) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
+    for (const [key, event] of forCallbacks) {
+      const attempt = actor.running.get(key);
+      if (attempt !== undefined) this.#forward(attempt, event);
+      else if (actor.early.has(key)) actor.early.get(key)?.push(event);
+      else actor.early.set(key, [event]);
+    }
+    for (const key of actor.early.keys()) if (!keys.includes(key)) actor.early.delete(key);
+    if (keys.length === 0) this.#actors.delete(name);
+  }
+
+  start(order: AttemptOrder): void {
+    const { types, tracer } = this.#host;
+    const { id, name, row, child, invocation } = order;
+    const actor = this.#getActor(name);
+    const source = types.findSource(name, row, child);
+    const traced = tracer?.attempt(name, child.key, source.name, invocation);
+    const attempt: Attempt = { order, actor, source, traced };
+    this.#attempts.set(id, attempt);
+    actor.running.set(child.key, attempt);
+    this.#call(attempt, () => this.#startWork(attempt));
+    for (const event of actor.early.get(child.key) ?? []) this.#forward(attempt, event);
+    actor.early.delete(child.key);
+  }
+
+  /** Stops an attempt after the calls that are queued for it. A pending promise has its signal aborted. */
+  stop(id: number): void {
+    const attempt = this.#attempts.get(id);
+    if (attempt === undefined) return;
+    const { name, child } = attempt.order;
+    this.#attempts.delete(id);
+    if (attempt.actor.running.get(child.key) === attempt) attempt.actor.running.delete(child.key);
+    this.#host.enqueue(name, () => {
+      attempt.outcome ??= 'stopped';
+      this.#host.timers.clear(`timeout ${id}`);
+      try {
+        attempt.work?.stop();
+      } catch (error) {
+        this.#complain(name, `fails to stop "${child.id}": ${describeError(error)}`);
+      }
+      attempt.traced?.end(attempt.outcome, attempt.error);
+    });
+  }
+
+  /** Stops all attempts. Those that have not started yet never start. */
+  close(): void {
+    for (const [id, attempt] of this.#attempts) {
+      attempt.outcome ??= 'stopped';
+      this.stop(id);
+    }
+  }
+
+  #getActor(name: string): InvokingActor {
+    const actor = this.#actors.get(name) ?? {
+      refs: new CommittedRefs(),
+      running: new Map(),
+      early: new Map(),
+    };
+    this.#actors.set(name, actor);
+    return actor;
+  }
+
+  /**
+   * Starts an invocation's user code in a private in-memory copy of the actor. Each event that the invocation sends
+   * triggers a new step.
+   */
+  #startWork(attempt: Attempt): void {
+    const { order, actor, source, traced } = attempt;
+    const { name, child } = order;
+    const { types, timers } = this.#host;
+    const context = this.#host.createContext(order.epoch, order.token);
+    const sendLater: StepContext['sendLater'] = (sender, from, to, event) => {
+      const isOwn = source.isPromise && from === child.key && to[1] === child.key;
+      if (isOwn && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
+      if (isOwn && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });
+      // A callback actor may run for days, so each event that it sends starts a new trace.
+      context.sendLater(sender, from, to, event, source.isPromise ? traced?.traceparent : undefined);
+    };
+    const type = types.get(splitName(name)[0]) as ActorType;
+    const live = new LiveActor(types, type, name, { ...context, sendLater });
+    try {
+      load(live, order.row);
+    } catch (error) {
+      // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
+      attempt.outcome = 'rejected';
+      return this.#finish(attempt, { error });
+    }
+    live.phase = 'ended';
+    const self = live.findActor(child.key);
+    const logic = self && live.children.get(self)?.logic;
+    if (self === undefined || logic === undefined)
+      return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
+    if (source.timeoutMs !== undefined) this.#limitTime(attempt, source.timeoutMs);
+    attempt.work = types.environment.startWork({
+      child,
+      type,
+      nowMs: context.nowMs,
+      timers,
+      settle: (result) => this.#settle(attempt, result),
+      startLogic() {
+        actor.refs.connect(live, self);
+        if (source.isPromise) xstate.identify(self, child.key, child.key);
+        return xstate.startWork(self, logic);
+      },
+    });
+  }
+
+  #limitTime(attempt: Attempt, timeoutMs: number): void {
+    const { timers, types } = this.#host;
+    timers.set(`timeout ${attempt.order.id}`, types.environment.scaleDelay(timeoutMs), () => {
+      const error = new Error(`${attempt.source.name} has not ended within ${timeoutMs} ms`);
+      this.#settle(attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
+    });
+  }
+
+  /** Records an attempt's result and sends it to the machine, unless it is an error that will be retried. */
+  #settle(attempt: Attempt, result: InvocationResult, failure: AttemptOutcome = 'rejected'): void {
+    if (attempt.outcome !== undefined) return;
+    if ('output' in result) {
+      attempt.outcome = 'resolved';
+      return this.#finish(attempt, result);
+    }
+    attempt.outcome = failure;
+    attempt.error = result.error;
+    const { order, source } = attempt;
+    const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
+    if ((order.invocation.failures ?? 0) >= retries) return this.#finish(attempt, result);
+    this.#host.enqueue(order.name, () => {
+      try {
+        if (source.retryIf !== undefined && !source.retryIf(result.error))
+          return this.#finish(attempt, result);
+        const retriedError = describeError(result.error).slice(0, MAX_ERROR_LENGTH);
+        this.#host.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
+      } catch (error) {
+        this.#finish(attempt, { error });
+      }
+    });
+  }
+
+  #finish({ order, outcome = 'stopped', traced }: Attempt, result: InvocationResult): void {
+    const { id, name, child, epoch, token } = order;
+    const { sendLater } = this.#host.createContext(epoch, token);
+    sendLater(name, child.key, [name, child.key], endOfInvocation(result), traced?.traceparent);
+    this.#host.report({ type: 'settled', id, outcome });
+  }
+
+  #forward(attempt: Attempt, event: AnyEventObject): void {
+    this.#call(attempt, () => attempt.work?.receive(event));
+  }
+
+  /** Queues a call into an attempt's user code. If the call throws, the attempt fails with that error, as in XState. */
+  #call(attempt: Attempt, call: () => void): void {
+    this.#host.enqueue(attempt.order.name, () => {
+      if (attempt.outcome !== undefined) return;
+      try {
+        if (attempt.traced === undefined) call();
+        else attempt.traced.run(call);
+      } catch (error) {
+        this.#settle(attempt, { error });
+      }
+    });
+  }
+
+  #complain(actor: string, problem: string): void {
+    this.#host.report({
+      type: 'notice',
+      kind: 'failed actor',
+      actor,
+      text: `${formatName(actor)} ${problem}`,
+    });
+  }
+}
+
+/** Builds the XState event that resolves or rejects an invoked child with the given result. */
+export function endOfInvocation(result: InvocationResult): AnyEventObject {
+  return 'output' in result
+    ? { type: xstate.RESOLVED, data: result.output }
+    : { type: xstate.REJECTED, data: result.error };
+}

@@ -1,0 +1,276 @@
+import type { AnyEventObject } from 'xstate';
+import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { TransientMap } from '../../util/transient-map.ts';
+import { buildHistoryStep } from '../history.ts';
+import { createIdleContext, type StepContext } from '../live-actor.ts';
+import { listInvocations } from '../record.ts';
+import { type Cause, type Fault, formatName, type StepResult, show, step } from '../step.ts';
+import { encodeCause } from '../step-log.ts';
+import { describeError, plainText } from '../values.ts';
+import { Attempts } from './attempts.ts';
+import type { RunnerHost } from './ports.ts';
+import type { Command, JobCause, Report, ShowCall, StepOrder, StepReport, Turn } from './protocol.ts';
+
+/** An actor's turn ends after this long, so that other actors run. */
+const TURN_MS = 10;
+/** A batch of steps ends after this long, so that their results are committed. */
+const BATCH_MS = 25;
+/** The maximum number of waiting events from an actor's own invocations. Beyond this, the actor is suspended. */
+const MAX_EVENTS = 100_000;
+/** The maximum number of reports in a message, so that the node serves other input in between. */
+const MAX_REPORTS = 1000;
+/** Further lines of the `log` action are dropped until the next message to the node. */
+const MAX_LOG_LINES = 1000;
+
+/** The executor's side of `protocol.ts`. It is the only code of a node that calls into the user's machines. */
+export class Runner {
+  readonly #host: RunnerHost;
+  readonly #attempts: Attempts;
+  /** The events that user code has sent asynchronously, until their steps are over. */
+  readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
+  readonly #eventCounts = new TransientMap<string, number>();
+  readonly #flooded = new Set<string>();
+  /** The uncommitted steps that running invocations will follow. */
+  readonly #retained = new TransientMap<number, StepResult>();
+  #tasks: { readonly actor: string; run(): void }[] = [];
+  #reports: Report[] = [];
+  #eventId = 0;
+  #logLines = 0;
+  #isDue = false;
+  #isClosed = false;
+
+  constructor(host: RunnerHost) {
+    this.#host = host;
+    this.#attempts = new Attempts({
+      ...host,
+      createContext: (epoch, token) => this.#createContext(epoch, token),
+      report: (report) => this.#report(report),
+      enqueue: (actor, run) => {
+        this.#tasks.push({ actor, run });
+        this.#flushSoon();
+      },
+    });
+  }
+
+  receive(commands: readonly Command[]): void {
+    const wasDue = this.#isDue;
+    this.#isDue = true;
+    this.#host.sandbox.isolate(() => {
+      for (const command of commands) this.#obey(command);
+    });
+    this.#isDue = wasDue;
+    this.#flush();
+  }
+
+  /** Stops all invocations. The runner then reports nothing more. */
+  close(): void {
+    this.#isClosed = true;
+    this.#attempts.close();
+    while (this.#tasks.length > 0) this.#runTasks();
+  }
+
+  /** Logs an uncaught error of user code. `actor` is null if the responsible actor is unknown. */
+  reportStray(actor: string | null, problem: string): void {
+    const text = `${actor === null ? 'a module of --actors' : formatName(actor)}: ${problem}`;
+    this.#report({ type: 'notice', kind: 'failed actor', text, ...(actor !== null && { actor }) });
+  }
+
+  #obey(command: Command): void {
+    if (command.type === 'run') this.#runBatch(command.turns, command.showsEvents);
+    else if (command.type === 'release') this.#release(command.eventId);
+    else if (command.type === 'follow') this.#follow(command);
+    else if (command.type === 'discard') this.#retained.delete(command.step);
+    else if (command.type === 'start') this.#attempts.start(command.attempt);
+    else if (command.type === 'stop') this.#attempts.stop(command.id);
+    else this.#call(command);
+  }
+
+  #follow({ name, keys, step: id }: Extract<Command, { type: 'follow' }>): void {
+    this.#attempts.follow(name, keys, (id === null ? undefined : this.#retained.get(id)) ?? {});
+    if (id !== null) this.#retained.delete(id);
+  }
+
+  /** Runs the turns in order, until the time of the batch is over. */
+  #runBatch(turns: readonly Turn[], showsEvents: boolean): void {
+    const { sandbox, tracer, nowMs, wallMs } = this.#host;
+    const reports = turns.map((): StepReport[] => []);
+    const beganMs = nowMs();
+    let repeat: ((fault: Fault) => unknown) | undefined;
+    const runTurn = (turn: Turn, done: StepReport[]) => {
+      const turnMs = nowMs();
+      let { row } = turn;
+      for (const order of turn.steps) {
+        if (wallMs() > order.startByMs) return;
+        const before = row;
+        const run = (fault: Fault | null) => this.#runStep(turn, before, { ...order, fault }, showsEvents);
+        repeat = (fault) => done.push(run(fault));
+        const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
+        done.push(report);
+        if (report.row !== undefined) row = report.row;
+        if (report.isHeld || nowMs() > turnMs + TURN_MS) return;
+      }
+    };
+    const fault = sandbox.limit(() => {
+      for (const [position, turn] of turns.entries()) {
+        runTurn(turn, reports[position] as StepReport[]);
+        if (nowMs() > beganMs + BATCH_MS) return;
+      }
+    });
+    if (fault !== null) {
+      tracer?.interrupted();
+      repeat?.(fault);
+      const last = reports.findLast(({ length }) => length > 0) as StepReport[];
+      last.push({ ...(last.pop() as StepReport), durationMs: nowMs() - beganMs });
+    }
+    this.#report({ type: 'steps', turns: reports });
+  }
+
+  #runStep({ name, epoch }: Turn, row: ActorRow | null, order: StepOrder, showsEvents: boolean): StepReport {
+    const { types, tracer, nowMs } = this.#host;
+    const beganMs = nowMs();
+    const context = this.#createContext(epoch, order.token);
+    const cause = this.#resolveCause(order.cause);
+    const run = (traceparent?: string) =>
+      step(
+        types,
+        name,
+        row,
+        cause,
+        traceparent === undefined ? context : { ...context, traceparent },
+        order.fault,
+      );
+    const result = tracer === undefined ? run() : tracer.step(name, cause, run);
+    const { event, live, forCallbacks = [], ...plain } = result;
+    const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
+    if (result.emitted !== undefined)
+      report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
+    if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);
+    if (showsEvents && event !== undefined) report.event = copyEvent(event);
+    else if (result.refusal !== undefined && event !== undefined) report.event = { type: String(event.type) };
+    const after = result.row === undefined ? row : result.row;
+    if (after?.needsRecovery) report.sources = this.#findSources(name, after);
+    if (live !== undefined || forCallbacks.length > 0) {
+      this.#retained.set(order.id, result);
+      report.isRetained = true;
+    }
+    return report;
+  }
+
+  #resolveCause(cause: JobCause): Cause {
+    if (cause.type !== 'invocation') return cause;
+    // The event is missing if it ended an earlier executor. Its step then only records that fault.
+    const { event } = this.#events.get(cause.eventId) ?? { event: { type: cause.eventType as string } };
+    return { ...cause, event };
+  }
+
+  #findSources(name: string, row: ActorRow): NonNullable<StepReport['sources']> {
+    return new Map(
+      listInvocations(row).map((child) => {
+        const { retryIf: _, ...source } = this.#host.types.findSource(name, row, child);
+        return [child.key, source];
+      }),
+    );
+  }
+
+  #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
+    const { sandbox, calls, types, wallMs } = this.#host;
+    const showActor = ({ name, row }: ShowCall) => show(types, name, row, createIdleContext(wallMs()));
+    const called = method === 'show' ? showActor : calls?.[method];
+    const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
+    const fail = (error: unknown) => this.#report({ type: 'return', id, failure: describeError(error) });
+    let value: unknown;
+    try {
+      const fault = sandbox.limit(() => {
+        value = sandbox.as({ actor: '', id }, () => called?.(argument as never));
+      });
+      if (fault !== null) return fail(fault.reason);
+    } catch (error) {
+      return fail(error);
+    }
+    if (value instanceof Promise) value.then(succeed, fail);
+    else succeed(value);
+  }
+
+  #createContext(epoch: string, token: string): StepContext {
+    return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
+  }
+
+  readonly #log: StepContext['log'] = (name, text) => {
+    this.#logLines += 1;
+    if (this.#logLines > MAX_LOG_LINES) return;
+    this.#report({ type: 'notice', kind: 'actor log', text: `${formatName(name)}: ${text}` });
+  };
+
+  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
+    if (this.#isClosed || this.#flooded.has(name)) return;
+    const count = (this.#eventCounts.get(name) ?? 0) + 1;
+    if (count > MAX_EVENTS) {
+      const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
+      this.#flooded.add(name);
+      return this.#report({ type: 'flood', name, reason });
+    }
+    this.#eventId += 1;
+    this.#events.set(this.#eventId, { name, event });
+    this.#eventCounts.set(name, count);
+    const eventType = typeof event?.type === 'string' ? event.type : null;
+    const cause = { type: 'invocation', from, to, eventId: this.#eventId, eventType, traceparent } as const;
+    this.#report({ type: 'event', name, cause });
+  };
+
+  #release(eventId: number): void {
+    const { name } = this.#events.get(eventId) ?? {};
+    if (name === undefined) return;
+    this.#events.delete(eventId);
+    const count = (this.#eventCounts.get(name) as number) - 1;
+    if (count > 0) return this.#eventCounts.set(name, count);
+    this.#eventCounts.delete(name);
+    this.#flooded.delete(name);
+  }
+
+  #report(report: Report): void {
+    if (this.#isClosed) return;
+    this.#reports.push(report);
+    this.#flushSoon();
+  }
+
+  #flushSoon(): void {
+    if (this.#isDue || this.#isClosed) return;
+    this.#isDue = true;
+    this.#host.sandbox.isolate(() =>
+      this.#host.defer(() => {
+        this.#isDue = false;
+        this.#flush();
+      }),
+    );
+  }
+
+  /** Sends the reports, and then runs queued calls into invocations. Those may take long, so the reports go first. */
+  #flush(): void {
+    if (this.#isClosed) return;
+    this.#logLines = 0;
+    if (this.#reports.length > 0) this.#host.send(this.#reports.splice(0, MAX_REPORTS));
+    this.#runTasks();
+    if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
+  }
+
+  /** Runs queued calls into invocations for the time of one turn. They have no step timeout. */
+  #runTasks(): void {
+    const { sandbox, nowMs } = this.#host;
+    const endMs = nowMs() + TURN_MS;
+    let done = 0;
+    for (const { actor, run } of this.#tasks) {
+      sandbox.isolate(() => sandbox.as({ actor, id: 0 }, run));
+      done += 1;
+      if (nowMs() > endMs) break;
+    }
+    if (done > 0) this.#tasks = this.#tasks.slice(done);
+  }
+}
+
+function copyEvent(event: AnyEventObject): AnyEventObject {
+  try {
+    return JSON.parse(plainText(event));
+  } catch {
+    return { type: String(event?.type) };
+  }
+}

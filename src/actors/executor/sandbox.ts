@@ -1,0 +1,181 @@
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { existsSync } from 'node:fs';
+import { Session } from 'node:inspector';
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { inspect } from 'node:util';
+import { runInThisContext } from 'node:vm';
+import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
+import type { Task } from '../../../machines/durable/executor.machine.ts';
+import { builtModuleFile } from '../../host/package.ts';
+import type { Sandbox } from './ports.ts';
+import { TaskBoard } from './task-board.ts';
+import type { WatchdogData } from './watchdog.ts';
+
+/** The directory that contains this package's code: `dist/` or `src/`. */
+const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(
+  /(?<=[/\\]src)[/\\]actors[/\\]executor$/,
+  '',
+);
+
+export type SandboxOptions = {
+  readonly stepTimeoutMs: number;
+  /** Logs an uncaught exception or unhandled rejection. `actor` is null if the responsible actor is unknown. */
+  warn(actor: string | null, text: string): void;
+  /**
+   * Whether the process runs only this package and the user's modules. If false, the node is embedded, and uncaught
+   * errors that cannot be attributed to an actor are left to the host application.
+   */
+  readonly ownsProcess: boolean;
+  /** Called whenever a task begins or ends, with the task that runs now. */
+  onSwitch?(task: Task | null): void;
+};
+
+/** The async context of user code: its task, and the function that logs its uncaught errors. */
+type Blamed = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
+
+const blame = new AsyncLocalStorage<Blamed | undefined>();
+/** Runs a function in the async context in which this module was loaded, which belongs to no request. */
+const outsideOfRequests = AsyncLocalStorage.snapshot();
+const open = new Set<SandboxOptions>();
+
+/**
+ * The name of the global variable that the V8 inspector uses to call a function. It is defined on the main context's
+ * global object, because test runners give modules a different `globalThis`.
+ */
+const ENTRY = '__actorumBatch';
+const mainGlobal = runInThisContext('globalThis') as object;
+
+/** What this thread is running, for the watchdog thread. All sandboxes of a process share it. */
+export const board = new TaskBoard();
+let watchdog: { takeStack(): string | undefined } | null = null;
+
+/** Returns the task whose code runs now, also after an `await`. */
+export function currentTask(): Task | undefined {
+  return blame.getStore()?.task;
+}
+
+/**
+ * Starts the thread that interrupts long steps, unless it runs already. It cannot run if this is not the main thread, or
+ * if an application has bundled this package.
+ * @param supervision given in an executor process
+ */
+export function startWatchdog(supervision: WatchdogData['supervision'] = null): void {
+  const file = builtModuleFile('watchdog');
+  if (watchdog !== null || !isMainThread || !existsSync(file)) return;
+  const { port1, port2: stacks } = new MessageChannel();
+  const workerData: WatchdogData = { memory: board.memory, stacks, supervision };
+  new Worker(file, { workerData, transferList: [stacks], execArgv: [], env: {} }).unref();
+  watchdog = { takeStack: () => receiveMessageOnPort(port1)?.message };
+}
+
+/**
+ * Creates the production sandbox for user code. It protects against bugs, not against malicious code.
+ *
+ * Steps run within `Runtime.evaluate` of an inspector session that opens no port, because V8 continues after that call
+ * when the watchdog terminates it. Without a watchdog, the timeout of that call takes its place. That timeout also counts
+ * the time at a breakpoint.
+ */
+export function openSandbox(options: SandboxOptions): Sandbox & { close(): void } {
+  const { stepTimeoutMs, warn, onSwitch } = options;
+  const session = new Session();
+  const reason = `it has not returned within its deadline of ${stepTimeoutMs} ms; move long work into a promise`;
+  session.connect();
+  if (!(ENTRY in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY, { value: {} });
+  const entry = Reflect.get(mainGlobal, ENTRY) as { run: (() => void) | null };
+  if (open.size === 0) process.on('uncaughtException', onUncaught);
+  open.add(options);
+  return {
+    limit(limited) {
+      startWatchdog();
+      let ended = null as { readonly errors: readonly unknown[] } | null;
+      const run = () => {
+        try {
+          limited();
+          ended = { errors: [] };
+        } catch (error) {
+          ended = { errors: [error] };
+        }
+      };
+      // Keep `run` in a separate variable. If a function literal is assigned directly to a property, V8 allocates it in
+      // the old generation, and the closure would keep the whole batch in memory until the next major GC. See
+      // findings/v8-pretenures-assigned-functions.sh.
+      entry.run = run;
+      const { exit } = process;
+      process.exit = refuseExit;
+      board.stepTimeoutMs = stepTimeoutMs;
+      // This runs synchronously: `post` returns only after the function has finished or been interrupted.
+      session.post('Runtime.evaluate', {
+        expression: `${ENTRY}.run()`,
+        silent: true,
+        ...(watchdog === null && { timeout: stepTimeoutMs }),
+      });
+      board.stepTimeoutMs = 0;
+      process.exit = exit;
+      entry.run = null;
+      if (ended?.errors.length) throw ended.errors[0];
+      if (ended !== null) return null;
+      // The interruption has skipped the cleanup in `as`.
+      blame.enterWith(undefined);
+      board.endTask();
+      onSwitch?.(null);
+      return { reason, stack: watchdog?.takeStack() };
+    },
+    // Each call gets its own resource, because `enterWith` and an interruption change the stores of a resource.
+    isolate: (run) => outsideOfRequests(() => new AsyncResource('actorum').runInAsyncScope(run)),
+    as(task, call) {
+      onSwitch?.(task);
+      board.beginTask();
+      try {
+        return blame.run({ task, warn }, call);
+      } finally {
+        board.endTask();
+        onSwitch?.(null);
+      }
+    },
+    close() {
+      session.disconnect();
+      if (open.delete(options) && open.size === 0) process.off('uncaughtException', onUncaught);
+    },
+  };
+}
+
+function refuseExit(): never {
+  throw new Error('a step must not call process.exit, because that would stop all other actors');
+}
+
+/** Handles uncaught exceptions. Node.js also routes unhandled rejections here, unless they have their own listener. */
+function onUncaught(error: unknown, origin: string): void {
+  const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${brief(error)}`;
+  const { name, stack } = error instanceof Error ? error : { name: '', stack: '' };
+  const blamed = blame.getStore();
+  if (name !== 'InvariantViolation') {
+    if (blamed !== undefined) return blamed.warn(blamed.task.actor || null, text);
+    const owner = [...open].find(({ ownsProcess }) => ownsProcess);
+    if (owner !== undefined && !isOwn(String(stack))) return owner.warn(null, text);
+    if (owner === undefined && process.listenerCount('uncaughtException') > 1) return;
+  }
+  // Print the error and exit, as Node.js does by default.
+  process.stderr.write(`${inspect(error)}\n`);
+  process.exit(1);
+}
+
+/**
+ * Reports whether an error originated in this package rather than in user code, based on the topmost stack frame
+ * outside Node.js and third-party libraries.
+ */
+function isOwn(stack: string): boolean {
+  const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
+  const first = frames.find((frame) => frame.includes(OWN_CODE) || !/[( ]node:|node_modules/.test(frame));
+  return first?.includes(OWN_CODE) === true;
+}
+
+/** Formats an error and its top stack frame as a single line. */
+function brief(error: unknown): string {
+  const lines = inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY }).split('\n');
+  return lines
+    .slice(0, 2)
+    .map((line) => line.trim())
+    .join(' ')
+    .slice(0, 1000);
+}

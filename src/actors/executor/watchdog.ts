@@ -1,0 +1,184 @@
+import type { Debugger } from 'node:inspector';
+import { Session } from 'node:inspector/promises';
+import { Socket } from 'node:net';
+import { type MessagePort, workerData } from 'node:worker_threads';
+import { monotonicMs, sleep } from '../../host/clock.ts';
+import { TaskBoard } from './task-board.ts';
+
+/**
+ * The watchdog thread. It interrupts a step that passes its deadline. In an executor process it also answers the node's
+ * pings, and kills the process if one task holds the main thread for too long, or if the node is gone.
+ */
+
+export type WatchdogData = {
+  readonly memory: SharedArrayBuffer;
+  /** Takes the stack of each interrupted step. */
+  readonly stacks: MessagePort;
+  /** The socket to the node, and the longest time for which a task may hold the thread. Null in an embedded node. */
+  readonly supervision: { readonly fd: number; readonly timeoutMs: number } | null;
+};
+
+/** The last line that the watchdog sends to the node. Before it come heartbeats, which are empty lines. */
+export type LastWords = {
+  readonly reason: string;
+  readonly stack?: string | undefined;
+  /** The label of the task that has held the thread; null if the node has been silent. */
+  readonly label: string | null;
+};
+
+const TICK_MS = 50;
+/** A native call delays the stack until it returns, so the watchdog waits only this long for it. */
+const STACK_MS = 250;
+/** A short executor timeout must not end the executor of a node that is merely busy. */
+const MIN_SILENCE_MS = 2000;
+const MAX_FRAMES = 30;
+
+const { memory, stacks, supervision } = workerData as WatchdogData;
+const board = new TaskBoard(memory);
+const node = supervision && new Socket({ fd: supervision.fd });
+
+/** The running step, and how long it has run. */
+let step = { number: 0, ms: 0 };
+/** How long each task has held the thread since the event loop last turned, by its label. */
+const held = new Map<string, number>();
+let loopTurns = 0;
+let silentMs = 0;
+let isDebugging = false;
+/** The main thread has answered the debugger that is attaching. That takes time, which is not the task's. */
+let isAttaching = false;
+let isEnding = false;
+
+/**
+ * Attaches a debugger to the main thread for a moment. If another debugger holds that thread at a breakpoint, all clocks
+ * start again.
+ * @param onStack if given, the thread is paused for this call. It returns whether to terminate the running code
+ */
+async function debug(onStack?: (stack: string) => boolean): Promise<void> {
+  if (isDebugging) return;
+  isDebugging = true;
+  const session = new Session();
+  const urls = new Map<string, string>();
+  let isPaused = false;
+  session.connectToMainThread();
+  session.on('Debugger.scriptParsed', ({ params }) => {
+    isAttaching ||= urls.size === 0;
+    urls.set(params.scriptId, params.url);
+  });
+  const paused = new Promise<Debugger.CallFrame[]>((resolve) =>
+    session.once('Debugger.paused', ({ params }) => {
+      isPaused = true;
+      resolve(params.callFrames);
+    }),
+  );
+  try {
+    await session.post('Debugger.enable');
+    isAttaching = false;
+    if (isPaused) {
+      step.ms = 0;
+      held.clear();
+    } else if (onStack !== undefined) {
+      await session.post('Debugger.pause');
+      const terminateOnResume = onStack(formatStack(await paused, urls));
+      await session.post('Debugger.resume', { terminateOnResume });
+    }
+  } catch {
+    // Another debugger has resumed the thread. The next tick tries again.
+  } finally {
+    session.disconnect();
+    isDebugging = false;
+    isAttaching = false;
+  }
+}
+
+function formatStack(frames: readonly Debugger.CallFrame[], urls: ReadonlyMap<string, string>): string {
+  const lines = frames.slice(0, MAX_FRAMES).map(({ functionName, location }) => {
+    const { scriptId, lineNumber, columnNumber = 0 } = location;
+    const place = `${urls.get(scriptId) || '<anonymous>'}:${lineNumber + 1}:${columnNumber + 1}`;
+    return `    at ${functionName === '' ? place : `${functionName} (${place})`}`;
+  });
+  return ['Interrupted', ...lines].join('\n');
+}
+
+/** Whether a time has just passed half of its limit. A breakpoint is looked for then, so that half the time remains after it. */
+function passesHalf(ms: number, elapsedMs: number, limitMs: number): boolean {
+  return ms >= limitMs / 2 && ms - elapsedMs < limitMs / 2;
+}
+
+function watchStep(elapsedMs: number): void {
+  const { taskNumber: number, stepTimeoutMs } = board;
+  if (number !== step.number) step = { number, ms: 0 };
+  if (number === 0 || stepTimeoutMs === 0) return;
+  step.ms += elapsedMs;
+  if (step.ms < stepTimeoutMs) {
+    if (passesHalf(step.ms, elapsedMs, stepTimeoutMs)) void debug();
+    return;
+  }
+  void debug((stack) => {
+    // The main thread is paused now, so the step cannot end between this check and the termination.
+    if (board.taskNumber !== number) return false;
+    stacks.postMessage(stack);
+    return true;
+  });
+}
+
+/** Counts the time for each task separately, because many correct tasks can run before the event loop turns. */
+function watchThread(elapsedMs: number, timeoutMs: number): void {
+  if (board.loopTurns !== loopTurns) held.clear();
+  loopTurns = board.loopTurns;
+  if (loopTurns === 0) return;
+  const { label } = board;
+  const ms = (held.get(label) ?? 0) + elapsedMs;
+  held.set(label, ms);
+  if (passesHalf(ms, elapsedMs, timeoutMs)) void debug();
+  if (ms >= timeoutMs) void endHeldProcess(label, timeoutMs);
+}
+
+async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
+  if (isEnding) return;
+  isEnding = true;
+  let stack: string | undefined;
+  const found = debug((text) => {
+    stack = board.label === label ? text : undefined;
+    return false;
+  });
+  await Promise.race([
+    found.then(() => (stack === undefined ? sleep(STACK_MS) : undefined)),
+    sleep(STACK_MS),
+  ]);
+  isEnding = held.has(label);
+  const reason = `it has held the thread for ${timeoutMs} ms; let long work await something, or raise the executor timeout`;
+  if (isEnding) end({ reason, stack, label });
+}
+
+/** A node that is stopped may have lost its actors to another node. */
+function watchNode(elapsedMs: number, timeoutMs: number): void {
+  silentMs += elapsedMs;
+  if (loopTurns === 0) silentMs = 0;
+  if (silentMs >= timeoutMs) end({ reason: `the node has not pinged it for ${timeoutMs} ms`, label: null });
+}
+
+function end(words: LastWords): void {
+  node?.write(`${JSON.stringify(words)}\n`, killProcess);
+}
+
+/** Kills this process and the programs that it has started. */
+function killProcess(): void {
+  process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL');
+}
+
+node?.on('data', () => {
+  silentMs = 0;
+  node.write('\n');
+});
+node?.on('close', killProcess).on('error', killProcess);
+
+for (;;) {
+  const beganMs = monotonicMs();
+  await sleep(TICK_MS);
+  // Time in which the whole process was stopped, or had no CPU, does not count.
+  const elapsedMs = isAttaching ? 0 : Math.min(monotonicMs() - beganMs, 2 * TICK_MS);
+  watchStep(elapsedMs);
+  if (supervision === null) continue;
+  watchThread(elapsedMs, supervision.timeoutMs);
+  watchNode(elapsedMs, Math.max(supervision.timeoutMs, MIN_SILENCE_MS));
+}

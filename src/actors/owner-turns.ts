@@ -1,0 +1,342 @@
+import { ERROR } from '../../machines/operations.ts';
+import type { Loss } from './executor/executor.ts';
+import type { JobCause, StepOrder, StepReport, Turn } from './executor/protocol.ts';
+import { createIdleContext } from './live-actor.ts';
+import type { Outbox } from './outbox.ts';
+import type { StepAttempts } from './owner-attempts.ts';
+import type { Job, JobQueue, LoadedActor } from './owner-queue.ts';
+import type { OwnerHost } from './ports.ts';
+import { parseDetails, restingStateOf } from './record.ts';
+import { applyEdit, type Edit, formatName, type StepResult, step } from './step.ts';
+
+type TurnsHost = OwnerHost & {
+  readonly queue: JobQueue;
+  readonly outbox: Outbox;
+  readonly attempts: StepAttempts;
+  epochOf(name: string): string;
+  /** The wall-clock time at which this process last took actors over. */
+  takenOverMs(): number;
+  /**
+   * Takes the result of a job, which has left its queue.
+   * @param cause what the job has become: a `due` check that found a timer is `timer`, and an `expire` check is `remove`
+   */
+  complete(job: Job, cause: JobCause | Edit, result: StepResult | StepReport): void;
+};
+
+/** The steps of one actor that are in the executor. `jobs` is emptied when their results are no longer wanted. */
+type RunningTurn = { readonly actor: LoadedActor; readonly turn: Turn; jobs: readonly Job[] };
+
+/** The most that is sent to the executor at once. A batch has at least one step, however large. */
+const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
+const MAX_TURN_STEPS = 128;
+/** The causes that the node runs by itself never reach the user's machine. */
+const NO_CONTEXT = createIdleContext(0);
+const SWEEP_TIMER = 'waiting jobs';
+/** A job that is still waiting at the second sweep has waited for at least this long. */
+const SWEEP_MS = 125;
+
+/**
+ * Runs the queued jobs: in the node those that need no user code, and the others in the executor, one batch at a time.
+ * Jobs stay in their queues until they have a result, so the end of an executor loses none.
+ */
+export class Turns {
+  readonly #host: TurnsHost;
+  #batch: readonly RunningTurn[] | null = null;
+  /** Jobs up to this id were created before the previous sweep. */
+  #sweptId = 0;
+  #isSweepDue = false;
+
+  constructor(host: TurnsHost) {
+    this.#host = host;
+  }
+
+  /** Whether `run` would do anything. */
+  get hasWork(): boolean {
+    const { queue, executor } = this.#host;
+    return queue.hasArrivals || (this.#batch === null && executor.isRunning && queue.hasTurns);
+  }
+
+  /** Runs the jobs that need no user code, and sends the turns of up to `limit` actors to the executor if it is free. */
+  run(limit: number): void {
+    const { queue, executor, observer, timers } = this.#host;
+    for (const actor of queue.takeArrivals()) if (this.#advance(actor) !== null) queue.lineUp(actor);
+    if (!this.#isSweepDue && !queue.isIdle) {
+      this.#isSweepDue = true;
+      timers.set(SWEEP_TIMER, SWEEP_MS, () => this.#sweep());
+    }
+    if (this.#batch !== null || !executor.isRunning || limit === 0) return;
+    const batch = this.#buildBatch(queue.takeTurns(Math.min(limit, BATCH.actors)));
+    if (batch.length === 0) return;
+    this.#batch = batch;
+    executor.send({ type: 'run', turns: batch.map(({ turn }) => turn), showsEvents: observer() !== null });
+  }
+
+  /** Runs an edit at once, ahead of the actor's queued jobs. The actor must have no turn in the executor. */
+  runEdit(job: Job): void {
+    const { cause, result = {} } = this.#decide(job);
+    this.#host.complete(job, cause, result);
+  }
+
+  /** Takes the executor's reports on the running batch. */
+  onSteps(reports: readonly (readonly StepReport[])[]): void {
+    const batch = this.#batch ?? [];
+    const skipped: LoadedActor[] = [];
+    this.#batch = null;
+    for (const [position, running] of batch.entries()) {
+      const done = reports[position] ?? [];
+      const taken = this.#takeReports(running, done);
+      for (const [at, { isRetained }] of done.entries()) {
+        const { id } = running.turn.steps[at] as StepOrder;
+        if (isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
+      }
+      if (running.jobs.length === 0) continue;
+      if (done.length === 0) skipped.push(running.actor);
+      else this.#host.queue.schedule(running.actor);
+    }
+    this.#host.queue.returnTurns(skipped);
+  }
+
+  /**
+   * Queues the running batch again, and drops the events that the executor had kept.
+   * @returns whether the culprit was one of the running steps, which now fails
+   */
+  onLoss({ culprit, ending }: Loss): boolean {
+    const { queue } = this.#host;
+    const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
+    const id = typeof culprit === 'object' ? culprit?.id : undefined;
+    const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
+    const wasAbandoned = (this.#batch ?? []).some(({ turn }) => turn.steps.some((order) => order.id === id));
+    this.#batch = null;
+    if (guilty !== undefined) guilty.fault = { reason: ending.reason, stack: ending.stack };
+    for (const { actor } of batch) actor.running = 0;
+    queue.returnTurns(batch.map(({ actor }) => actor));
+    for (const actor of queue.waiting)
+      this.#removeJobs(actor, (job) => (job.cause.type === 'invocation' && job !== guilty ? {} : null));
+    return guilty !== undefined || wasAbandoned;
+  }
+
+  stop(): void {
+    this.#host.timers.clear(SWEEP_TIMER);
+  }
+
+  /** Completes the jobs of a turn that have a valid report, and returns their number. */
+  #takeReports({ actor, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
+    const { outbox, queue, complete, measure } = this.#host;
+    if (jobs.length === 0) return 0;
+    const overflow = reports.findIndex(
+      ({ sent }) => sent !== undefined && outbox.checkCapacity(sent) !== null,
+    );
+    const taken = overflow === -1 ? reports : reports.slice(0, overflow);
+    actor.running = 0;
+    actor.queue.splice(0, taken.length);
+    if (reports.length > 0) queue.noteTurn(actor, reports);
+    // If a step sends to a full mailbox, discard its result, and run it again with that error, so that it fails.
+    if (overflow !== -1)
+      (jobs[overflow] as Job).fault = {
+        reason: outbox.checkCapacity(reports[overflow]?.sent ?? []) as string,
+      };
+    for (const [at, report] of taken.entries()) {
+      const { cause } = turn.steps[at] as StepOrder;
+      // After a failover or a deploy, many actors get a step that only looks at them. Those would distort the figures.
+      if (cause.type !== 'recover' && !('onlyToStart' in cause))
+        measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
+      complete(jobs[at] as Job, cause, report);
+    }
+    return taken.length;
+  }
+
+  #buildBatch(actors: readonly LoadedActor[]): readonly RunningTurn[] {
+    const batch: RunningTurn[] = [];
+    let steps = 0;
+    let characters = 0;
+    for (const [position, actor] of actors.entries()) {
+      if (steps >= BATCH.steps || characters >= BATCH.characters) {
+        this.#host.queue.returnTurns(actors.slice(position));
+        break;
+      }
+      const first = this.#advance(actor);
+      if (first === null) continue;
+      const running = this.#buildTurn(actor, first, BATCH.characters - characters);
+      batch.push(running);
+      steps += running.jobs.length;
+      characters += running.jobs.reduce((sum, job) => sum + estimateSize(job), 0);
+    }
+    return batch;
+  }
+
+  /** Builds a turn from the actor's first job, and from the following ones that need no decision of the node. */
+  #buildTurn(actor: LoadedActor, first: JobCause, maxCharacters: number): RunningTurn {
+    const { name, queue, row = null } = actor;
+    const epoch = this.#host.epochOf(name);
+    const steps: StepOrder[] = [];
+    let characters = 0;
+    for (const job of queue) {
+      const isFull = steps.length === (actor.isSlow ? 1 : MAX_TURN_STEPS) || characters >= maxCharacters;
+      if (steps.length > 0 && (isFull || !this.#canFollow(job))) break;
+      const { id, fault, request } = job;
+      const cause = steps.length === 0 ? first : (job.cause as JobCause);
+      const startByMs =
+        fault === null ? (request?.startByMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY;
+      steps.push({ id, cause, token: `${epoch}-${id.toString(36)}`, fault, startByMs });
+      characters += estimateSize(job);
+    }
+    actor.running = steps.length;
+    return { actor, turn: { name, epoch, row, steps }, jobs: queue.slice(0, steps.length) };
+  }
+
+  #canFollow({ actor, cause, request, isRepeat }: Job): boolean {
+    if (isRepeat) return false;
+    if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
+    if (cause.type === 'send') return request?.storedResult === null && request.ifIndex === undefined;
+    return cause.type === 'invocation';
+  }
+
+  /**
+   * Completes the actor's first jobs while they need no user code.
+   * @returns the cause of the step that the executor must run next; null if there is none, or if it must wait
+   */
+  #advance(actor: LoadedActor): JobCause | null {
+    const { queue, attempts, complete } = this.#host;
+    for (let job = actor.queue[0]; job !== undefined; job = actor.queue[0]) {
+      const { cause, result } = this.#decide(job);
+      if (result !== undefined) {
+        actor.queue.shift();
+        complete(job, cause, result);
+        continue;
+      }
+      const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
+      if (key === null) return cause as JobCause;
+      attempts.begin(job, key);
+      return null;
+    }
+    queue.schedule(actor);
+    return null;
+  }
+
+  /** Decides what a job is in the actor's present state. It has a result at once unless it needs the executor. */
+  #decide(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
+    const { types, outbox, wallMs } = this.#host;
+    const { actor, request, cause } = job;
+    const { name, row = null, index } = actor;
+    if (request !== undefined && request.storedResult !== null) return { cause, result: {} };
+    if (request?.ifIndex !== undefined && request.ifIndex !== index) {
+      const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
+      return { cause, result: { refusal: { type: 'error', code: ERROR.preconditionFailed, text } } };
+    }
+    if (isExpired(job, wallMs())) return { cause, result: this.#refuseLate(job) };
+    if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: { isHeld: true } };
+    if (cause.type === 'attempt' || cause.type === 'suspend')
+      return { cause, result: row === null ? {} : applyEdit(row, cause) };
+    if (cause.type === 'due') {
+      const isDue = row?.dueMs != null && row.dueMs <= cause.untilMs;
+      const timer = isDue ? parseDetails(row).timers?.[0] : undefined;
+      return timer === undefined ? { cause, result: {} } : { cause: { type: 'timer', key: timer.key } };
+    }
+    if (cause.type === 'expire' && cause.index !== index) return { cause, result: {} };
+    const given = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
+    if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')
+      return { cause: given };
+    return { cause: given, result: step(types, name, row, { type: given.type }, NO_CONTEXT) };
+  }
+
+  /** Returns what identifies the job's step if an earlier owner may have begun it, and otherwise null. */
+  #findRepeatKey({ actor: { row = null }, isRepeat, fault }: Job, cause: JobCause): string | null {
+    if (cause.type === 'timer')
+      return (row?.dueMs as number) <= this.#host.takenOverMs() && !fault ? cause.key : null;
+    if (!isRepeat || fault !== null || !['active', 'absent'].includes(restingStateOf(row))) return null;
+    if (cause.type === 'message') return cause.message.id;
+    return cause.type === 'invocation' ? cause.from : null;
+  }
+
+  #refuseLate({ actor }: Job): StepResult {
+    const title = formatName(actor.name);
+    const error = { type: 'error', code: ERROR.temporarilyUnavailable } as const;
+    const isFlooded = actor.isSlow || actor.queue.length * actor.stepMs > SWEEP_MS;
+    if (isFlooded)
+      return {
+        refusal: {
+          ...error,
+          text: `${title} gets events faster than it takes them; send fewer`,
+          isBusy: true,
+        },
+      };
+    return { refusal: { ...error, text: `the executor had no time for ${title}; repeat the request` } };
+  }
+
+  /** Looks after jobs that wait long, because an actor is slow or the executor is held. */
+  #sweep(): void {
+    const { queue, executor, wallMs, wake } = this.#host;
+    const nowMs = wallMs();
+    const sweptId = this.#sweptId;
+    const isOld = ({ id }: Job) => id <= sweptId;
+    this.#sweptId = executor.createId();
+    this.#isSweepDue = false;
+    for (const actor of queue.waiting) {
+      if (!queue.holds(actor.name) && actor.queue.some(isOld)) this.#evict(actor);
+      else this.#overtake(actor, isOld);
+      this.#removeJobs(actor, (job, position) => {
+        if (job.request === undefined || !isOld(job)) return null;
+        if (job.request.storedResult !== null) return {};
+        // Refuse a request now if its turn would come too late, so that a flood does not use up the node's open requests.
+        return isExpired(job, nowMs + position * actor.stepMs) ? this.#refuseLate(job) : null;
+      });
+    }
+    if (!queue.isIdle) wake();
+  }
+
+  /** Lets an operator's `pause` or `remove` pass the other jobs of an actor, also those in the executor. */
+  #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
+    const job = actor.queue.find(
+      (one) => isOld(one) && (one.cause.type === 'pause' || one.cause.type === 'remove'),
+    );
+    if (job?.request === undefined || job.request.storedResult !== null) return;
+    const { cause, result = {} } = this.#decide(job);
+    if (result.row === undefined) return;
+    this.#abandonTurn(actor);
+    actor.queue.splice(actor.queue.indexOf(job), 1);
+    this.#host.complete(job, cause, result);
+  }
+
+  /** Ends the jobs of an actor that moves to another process, so that the handover does not wait for user code. */
+  #evict(actor: LoadedActor): void {
+    const text = `${formatName(actor.name)} is moving to another worker; repeat the request`;
+    this.#abandonTurn(actor);
+    this.#removeJobs(actor, ({ cause, request }) => {
+      if (cause.type === 'attempt') return actor.row == null ? {} : applyEdit(actor.row, cause);
+      if (cause.type === 'message') return { isHeld: true };
+      if (request?.storedResult !== null) return {};
+      return { refusal: { type: 'error', code: ERROR.temporarilyUnavailable, text } };
+    });
+  }
+
+  /** Ignores the results of the actor's running turn. Its jobs stay queued. */
+  #abandonTurn(actor: LoadedActor): void {
+    const running = this.#batch?.find((one) => one.actor === actor && one.jobs.length > 0);
+    if (running === undefined) return;
+    running.jobs = [];
+    actor.running = 0;
+    this.#host.queue.schedule(actor);
+  }
+
+  /** Completes the waiting jobs for which `resultOf` returns a result, out of their order. */
+  #removeJobs(actor: LoadedActor, resultOf: (job: Job, position: number) => StepResult | null): void {
+    const removed = new Set<Job>();
+    for (const [position, job] of actor.queue.slice(actor.running).entries()) {
+      const result = resultOf(job, position - removed.size);
+      if (result === null) continue;
+      removed.add(job);
+      this.#host.complete(job, job.cause, result);
+    }
+    if (removed.size > 0) actor.queue = actor.queue.filter((job) => !removed.has(job));
+  }
+}
+
+function isExpired({ request, fault }: Job, nowMs: number): boolean {
+  return request !== undefined && fault === null && nowMs > request.startByMs;
+}
+
+/** About how many characters a job's step sends back. */
+function estimateSize({ actor: { row }, cause }: Job): number {
+  const event = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  return event.length + (row == null ? 0 : row.view.length + row.details.length);
+}

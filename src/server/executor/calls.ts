@@ -1,0 +1,183 @@
+import type { IncomingMessage } from 'node:http';
+import type { AnyEventObject } from 'xstate';
+import type { ActorTypes } from '../../actors/actor-types.ts';
+import { unavailable } from '../../actors/errors.ts';
+import type { Executor, Returned } from '../../actors/executor/executor.ts';
+import { type Issue, validate, validateEvent } from '../../actors/schemas.ts';
+import { Unstorable } from '../../actors/values.ts';
+import { isFields } from '../../protocol/values.ts';
+import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from '../authorization.ts';
+
+/** The user's code that the HTTP server needs: schemas and the `authorize` hook. It runs in the executor. */
+
+/** Asks to validate an event or an input, as `Codec` has encoded it. */
+export type ValidateCall = {
+  readonly type: string;
+  readonly id: string;
+  readonly field: 'event' | 'input';
+  /** Null for an input that was left out. */
+  readonly text: string | null;
+};
+
+export type Validation = {
+  /** The parsed value, encoded; null if the machine has no schema for it, or if there are issues. */
+  readonly text: string | null;
+  readonly issues?: readonly Issue[];
+  /** For an event: why the input `{ id }`, with which the event would create its actor, is invalid. */
+  readonly implicitIssues?: readonly Issue[] | undefined;
+};
+
+/** A copy of a request for a hook in another process. Calls with the same `id` share one object. */
+type RequestCopy = Pick<IncomingMessage, 'method' | 'url'> & {
+  readonly id: number;
+  readonly remoteAddress: string | undefined;
+};
+
+/** The hook has ended, or it waits for the present snapshot of its actor. Then `resumeHook` passes that. */
+type HookProgress =
+  | { readonly result: HookResult }
+  | { readonly waitingId: number; readonly type: string; readonly id: string };
+
+/** So many request objects are kept for further calls of their requests. */
+const MAX_REQUESTS = 1000;
+
+export function createServerCalls(types: ActorTypes) {
+  return {
+    validate: (call: ValidateCall) => validateField(types, call),
+    describeSchemas: async () => (await import('../json-schemas.ts')).describeSchemas(types),
+    ...createHookCalls(types),
+  };
+}
+
+type ServerCalls = ReturnType<typeof createServerCalls>;
+
+/**
+ * Calls a function in the executor.
+ * @returns its result, or why the user's code has failed
+ * @throws HttpError 503 if the executor cannot answer now
+ */
+export async function callExecutor<Method extends keyof ServerCalls>(
+  executor: Executor,
+  method: Method,
+  argument: Parameters<ServerCalls[Method]>[0],
+): Promise<Returned<Awaited<ReturnType<ServerCalls[Method]>>>> {
+  type Result = Returned<Awaited<ReturnType<ServerCalls[Method]>>>;
+  const returned = await new Promise<Result>((resolve) => executor.call(method, argument, resolve as never));
+  if (returned.failure !== undefined && returned.isLost) throw unavailable(returned.failure);
+  return returned;
+}
+
+async function validateField(
+  types: ActorTypes,
+  { type, id, field, text }: ValidateCall,
+): Promise<Validation> {
+  const { schemas, isExplicit = true } = types.get(type) ?? {};
+  const { input, events } = schemas ?? {};
+  const value = text === null ? { id } : types.codec.decode(text);
+  const parsed =
+    field === 'input'
+      ? input && (await validate(input, value))
+      : events && (await validateEvent(events, value as AnyEventObject));
+  if (parsed?.issues !== undefined) return { text: null, issues: parsed.issues };
+  const implicit =
+    field === 'event' && input !== undefined && !isExplicit ? await validate(input, { id }) : undefined;
+  if (parsed === undefined) return { text: null, implicitIssues: implicit?.issues };
+  if (field === 'event' && !isClientEvent(parsed.value))
+    return {
+      text: null,
+      issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }],
+    };
+  try {
+    return {
+      text: types.codec.encode(parsed.value, (path) => field + path),
+      implicitIssues: implicit?.issues,
+    };
+  } catch (error) {
+    if (!(error instanceof Unstorable)) throw error;
+    return { text: null, issues: [{ path: [], message: error.message }] };
+  }
+}
+
+function isClientEvent(event: unknown): boolean {
+  if (!isFields(event) || typeof event.type !== 'string' || event.type === '') return false;
+  return !event.type.startsWith('xstate.') || event.type === 'xstate.route';
+}
+
+/** The executor's side of `createRemoteHook`. */
+function createHookCalls(types: ActorTypes) {
+  const hook = createHook(types.authorize as Authorize, types.codec);
+  const requests = new Map<number, IncomingMessage>();
+  const waiting = new Map<number, (snapshot: string | null | undefined) => Promise<HookProgress>>();
+  let lastId = 0;
+  const getRequest = ({ id, remoteAddress, ...fields }: RequestCopy, { headers }: HookCall) => {
+    const request =
+      requests.get(id) ?? ({ ...fields, headers, socket: { remoteAddress } } as IncomingMessage);
+    requests.set(id, request);
+    if (requests.size > MAX_REQUESTS) requests.delete(requests.keys().next().value as number);
+    return request;
+  };
+  return {
+    runHook({
+      call,
+      request,
+    }: {
+      readonly call: HookCall;
+      readonly request: RequestCopy;
+    }): Promise<HookProgress> {
+      return new Promise((resolve) => {
+        let snapshot: Promise<string | null> | undefined;
+        const read = (type: string, id: string) => {
+          snapshot ??= new Promise((done) => {
+            lastId += 1;
+            waiting.set(lastId, (text) => {
+              // Without a snapshot, the node has failed the request already, and the hook need not go on.
+              if (text === undefined) return Promise.resolve({ result: { stack: '' } });
+              done(text);
+              return ended;
+            });
+            resolve({ waitingId: lastId, type, id });
+          });
+          return snapshot;
+        };
+        const ended = hook(call, { request: getRequest(request, call), read }).then((result) => ({ result }));
+        void ended.then(resolve);
+      });
+    },
+    resumeHook({
+      waitingId,
+      snapshot,
+    }: {
+      readonly waitingId: number;
+      readonly snapshot: string | null | undefined;
+    }) {
+      const resume = waiting.get(waitingId);
+      waiting.delete(waitingId);
+      if (resume === undefined) throw new Error('its executor has restarted');
+      return resume(snapshot);
+    },
+  };
+}
+
+/** Returns a hook that runs in an executor process. It gets a copy of the request, without a stream. */
+export function createRemoteHook(executor: Executor): Hook {
+  const ids = new WeakMap<IncomingMessage, number>();
+  return async (call, { request, read }) => {
+    const id = ids.get(request) ?? executor.createId();
+    const { method, url, socket } = request;
+    ids.set(request, id);
+    let returned = await callExecutor(executor, 'runHook', {
+      call,
+      request: { id, method, url, remoteAddress: socket?.remoteAddress },
+    });
+    if (returned.failure === undefined && 'waitingId' in returned.value) {
+      const { waitingId, type, id: actor } = returned.value;
+      const snapshot = await read(type, actor).catch((error) => {
+        executor.call('resumeHook', { waitingId, snapshot: undefined }, () => {});
+        throw error;
+      });
+      returned = await callExecutor(executor, 'resumeHook', { waitingId, snapshot });
+    }
+    if (returned.failure !== undefined) return { stack: returned.failure };
+    return (returned.value as Extract<HookProgress, { result: HookResult }>).result;
+  };
+}

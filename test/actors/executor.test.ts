@@ -1,0 +1,241 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, sendTo } from 'xstate';
+import { ERROR } from '../../machines/operations.ts';
+import { CulpritSearch } from '../../src/actors/culprit-search.ts';
+import { MAX_COUNTED_ATTEMPTS } from '../../src/actors/owner-attempts.ts';
+import { listInvocations, parseDetails } from '../../src/actors/record.ts';
+import { MemoryOwner } from './memory-owner.ts';
+
+/** What an owner does when its executor is slow, is held or ends. `hostile-actors.test.ts` has real processes. */
+
+const event = (type: string) => ({ type: 'send', event: JSON.stringify({ type }) });
+
+/** An owner of actors whose steps take `clock.stepMs`, and whose calls end when the test says so. */
+function shop() {
+  const calls: { readonly key: string; end(): void }[] = [];
+  const steps: string[] = [];
+  const clock = { nowMs: 0 };
+  const work = (ms: number) => ({
+    actions: ({ self }: { self: { id: string } }) => {
+      steps.push(self.id);
+      clock.nowMs += ms;
+    },
+  });
+  const charge = fromPromise(({ self }) => new Promise<void>((end) => calls.push({ key: self.id, end })));
+  const flood = fromCallback(({ sendBack }) => {
+    for (let count = 0; count < 3000; count += 1) sendBack({ type: 'QUICK' });
+  });
+  const machine = createMachine({
+    id: 't',
+    meta: { sources: { charge: { retries: 1 } } },
+    initial: 'idle',
+    on: { QUICK: work(0.1), SLOW: work(400) },
+    states: {
+      idle: { on: { PAY: 'charging', FLOOD: 'flooding' } },
+      charging: { invoke: { id: 'charge', src: charge, onDone: 'paid' } },
+      flooding: { invoke: { src: flood } },
+      paid: {},
+    },
+  });
+  const owner = new MemoryOwner([machine], { nowMs: () => clock.nowMs });
+  const stored = (name: string) => listInvocations(owner.rows.get(name)?.[1] ?? null)[0]?.invocation;
+  return { owner, calls, steps, stored };
+}
+
+describe('the end of an executor', () => {
+  it('starts the promises of bystanders again at once, under their keys, and uses up no retry', async () => {
+    const { owner, calls, stored } = shop();
+    for (let id = 0; id < 100; id += 1) owner.begin(`t/${id}`, event('PAY'));
+    await owner.run(20);
+    const keys = calls.map(({ key }) => key);
+    for (let ends = 0; ends < 8; ends += 1) {
+      calls.length = 0;
+      owner.endExecutor();
+      await owner.run(20);
+      expect(calls.map(({ key }) => key).sort()).toEqual(keys.toSorted());
+    }
+    expect(stored('t/0')).toEqual({ kind: 'promise', sinceMs: expect.any(Number), epoch: 'e1', attempts: 9 });
+  });
+
+  it('suspends the culprit with its stack, and does not start its promise again', async () => {
+    const { owner, calls } = shop();
+    for (const name of ['t/a', 't/b']) await owner.send(name, { type: 'PAY' });
+    owner.endExecutor({
+      reason: 'it has exited',
+      stack: 'at pay',
+      suspect: { actor: 't/a', id: 0 },
+      isCertain: true,
+    });
+    await owner.settle();
+    expect(calls.map(({ key }) => key.slice(0, 3))).toEqual(['t/a', 't/b', 't/b']);
+    expect(parseDetails(owner.rows.get('t/a')?.[1] as never)).toMatchObject({
+      suspended: 't a fails: it has exited',
+      stack: 'at pay',
+    });
+  });
+
+  it('runs a promise again whose result it had kept, and loses no request', async () => {
+    const { owner, calls, steps } = shop();
+    await owner.send('t/a', { type: 'PAY' });
+    owner.isExecutorHeld = true;
+    calls[0]?.end();
+    const answers = owner.begin('t/b', event('QUICK'));
+    await owner.run(50);
+    owner.endExecutor();
+    await owner.run(50);
+    calls[1]?.end();
+    await owner.run(50);
+    expect([owner.readActor('t/a')?.value, calls.length]).toEqual(['paid', 2]);
+    expect([answers, steps]).toMatchObject([[{ value: 'idle' }], ['t/b']]);
+  });
+});
+
+describe('while the executor is held', () => {
+  it('`pause` passes the running step of its actor, whose result is then ignored', async () => {
+    const { owner } = shop();
+    await owner.create('t/a');
+    owner.isExecutorHeld = true;
+    const sent = owner.begin('t/a', event('PAY'));
+    await owner.run(10);
+    expect(await owner.ask('t/a', { type: 'pause' })).toMatchObject({ status: 'paused' });
+    owner.isExecutorHeld = false;
+    await owner.settle();
+    expect(sent).toMatchObject([{ text: expect.stringContaining('is paused') }]);
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'idle', status: 'paused' });
+  });
+
+  it('no request starts after its client has stopped waiting', async () => {
+    const { owner, steps } = shop();
+    owner.isExecutorHeld = true;
+    const running = owner.begin('t/a', event('QUICK'), undefined, 1000);
+    await owner.run(10);
+    const queued = owner.begin('t/b', event('QUICK'), undefined, 1000);
+    await owner.run(1500);
+    expect(queued).toMatchObject([{ code: ERROR.temporarilyUnavailable }]);
+    owner.isExecutorHeld = false;
+    await owner.run(50);
+    expect([running, steps]).toMatchObject([[{ code: ERROR.temporarilyUnavailable }], []]);
+  });
+});
+
+describe('actors take turns', () => {
+  it('a slow actor lets others pass, and its client is told to send fewer events', async () => {
+    const { owner, steps } = shop();
+    await owner.send('t/other', { type: 'QUICK' });
+    const flood = Array.from({ length: 40 }, () => owner.begin('t/slow', event('SLOW'), undefined, 4500));
+    owner.begin('t/other', event('QUICK'));
+    for (let round = 0; round < 100; round += 1) {
+      await owner.run(50);
+      owner.begin('t/other', event('QUICK'));
+    }
+    expect(steps.join()).not.toContain('t/slow,t/slow');
+    const refused = flood.flat().filter(({ code }) => code !== undefined);
+    expect(new Set(refused.map(({ text }) => text))).toEqual(
+      new Set(['t slow gets events faster than it takes them; send fewer']),
+    );
+    expect(refused.length + steps.filter((name) => name === 't/slow').length).toBe(40);
+  });
+
+  it('the events of a callback delay only their receiver', async () => {
+    const { owner, steps } = shop();
+    owner.begin('t/flooded', event('FLOOD'));
+    while (steps.length === 0) await owner.run(1);
+    owner.begin('t/other', event('QUICK'));
+    await owner.settle();
+    expect(steps).toHaveLength(3001);
+    expect(steps.indexOf('t/other')).toBeLessThan(500);
+  });
+});
+
+it('a planned stop lets running promises finish, and leaves new ones to the next owner', async () => {
+  const { owner, calls } = shop();
+  await owner.send('t/a', { type: 'PAY' });
+  expect(owner.windDown()).toBe(true);
+  await owner.send('t/b', { type: 'PAY' });
+  calls[0]?.end();
+  await owner.settle();
+  expect([owner.windDown(), calls.length]).toEqual([false, 1]);
+  await owner.restart();
+  expect(calls.map(({ key }) => key.slice(0, 3))).toEqual(['t/a', 't/b']);
+});
+
+describe('a step that ends each of its owners', () => {
+  /** Actors whose timer, or whose message, ends the owner if they are named `bad`. */
+  function deadly() {
+    const world = { runs: 0, isFixed: false };
+    const endOwner = ({ self }: { self: { id: string } }) => {
+      if (!self.id.endsWith('/bad') || world.isFixed) return;
+      world.runs += 1;
+      owner.crashAfterThisTurn();
+    };
+    const hit = { actions: [endOwner, assign({ hits: ({ context }) => context.hits + 1 })] };
+    const tell = (id: string) => sendTo(({ system }) => system.get(`t/${id}`), { type: 'HIT' });
+    const machine = createMachine({
+      id: 't',
+      context: { hits: 0 },
+      initial: 'idle',
+      states: {
+        idle: { on: { WAIT: 'waiting', HIT: hit, TELL: { actions: ['a', 'bad', 'z'].map(tell) } } },
+        waiting: { after: { 1000: hit } },
+      },
+    } as never) as AnyStateMachine;
+    const owner: MemoryOwner = new MemoryOwner([machine]);
+    return { owner, world };
+  }
+
+  it.each(['timer', 'message'])(
+    'is suspended after five attempts of its %s, and no other is',
+    async (cause) => {
+      const { owner, world } = deadly();
+      for (const id of ['a', 'bad', 'z'])
+        await owner.ask(`t/${id}`, cause === 'timer' ? event('WAIT') : { type: 'create' });
+      if (cause === 'message') owner.begin('t/sender', event('TELL'));
+      await owner.run(5000);
+      expect(world.runs).toBe(MAX_COUNTED_ATTEMPTS + 1);
+      expect(['a', 'bad', 'z'].map((id) => owner.readActor(`t/${id}`))).toMatchObject([
+        { status: 'active', context: { hits: 1 } },
+        { status: 'error', output: expect.stringContaining('5 owners have begun this step') },
+        { status: 'active', context: { hits: 1 } },
+      ]);
+      world.isFixed = true;
+      await owner.failover();
+      await owner.ask('t/bad', { type: 'retry' });
+      expect(owner.readActor('t/bad')).toMatchObject({ status: 'active', context: { hits: 1 } });
+    },
+  );
+
+  it('is not run again if it would create its actor, and its message is kept', async () => {
+    const { owner, world } = deadly();
+    owner.begin('t/sender', event('TELL'));
+    await owner.run(5000);
+    await owner.failover();
+    expect([world.runs, owner.readActor('t/bad'), owner.outbox.size]).toEqual([
+      MAX_COUNTED_ATTEMPTS + 1,
+      null,
+      1,
+    ]);
+  });
+});
+
+it('a search finds the one invocation that ends the executor from shared code, and blames none for a timer of a module', () => {
+  const property = fc.property(fc.integer({ min: 1, max: 300 }), fc.option(fc.nat()), (count, place) => {
+    const names = Array.from({ length: count }, (_, at) => `t/${at}`);
+    const guilty = place === null ? undefined : names[place % count];
+    const search = new CulpritSearch();
+    let step = search.onCrash(new Set(names), 0);
+    let rounds = 0;
+    do {
+      const { heldBack } = step;
+      rounds += 1;
+      const running = new Set(names.filter((name) => !heldBack.has(name)));
+      step =
+        guilty === undefined || running.has(guilty)
+          ? search.onCrash(running, 1000 * rounds)
+          : search.onSurvival();
+    } while (step.trialMs !== null);
+    expect(step).toEqual({ heldBack: new Set(), trialMs: null, culprit: guilty });
+    expect(rounds).toBeLessThanOrEqual(Math.log2(count) + 4);
+  });
+  fc.assert(property);
+});

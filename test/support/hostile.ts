@@ -1,0 +1,61 @@
+import { execFileSync } from 'node:child_process';
+import { EventEmitter } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createMachine, fromCallback, fromPromise } from 'xstate';
+
+/** A machine that commits each offence that must harm no other actor. */
+
+function loop(): void {
+  for (;;);
+}
+
+/** Each of these holds or ends the process that runs it. */
+const OFFENCES = {
+  loop,
+  native: () => void execFileSync('sleep', ['600']),
+  exit: () => process.exit(3),
+  signal: () => void process.kill(process.pid, 'SIGKILL'),
+} as const;
+
+/** Fills the heap in small pieces, and lets other code run in between. */
+async function leak(): Promise<void> {
+  const kept: unknown[] = [];
+  for (;;) {
+    kept.push(new Array(500_000).fill(kept.length));
+    await sleep(0);
+  }
+}
+
+/** Its listeners run in the async context of this timer, which belongs to no actor. */
+const shared = new EventEmitter().setMaxListeners(0);
+setInterval(() => shared.emit('tick'), 100).unref();
+
+const promising = (work: () => unknown) => ({ invoke: { src: fromPromise(() => sleep(20).then(work)) } });
+
+const states = {
+  ...Object.fromEntries(
+    Object.entries(OFFENCES).flatMap(([name, offend]) => [
+      [`step-${name}`, { after: { 1: { actions: offend } } }],
+      [`promise-${name}`, promising(offend)],
+    ]),
+  ),
+  'promise-heap': promising(leak),
+  'action-loop': { entry: () => void sleep(20).then(loop) },
+  'listener-exit': { invoke: { src: fromCallback(() => void shared.on('tick', OFFENCES.exit)) } },
+  'callback-flood': {
+    invoke: {
+      src: fromCallback(({ sendBack }) => {
+        for (let count = 0; count < 120_000; count += 1) sendBack({ type: 'NOISE' });
+      }),
+    },
+  },
+};
+
+/** The events of `hostile`. Each leads to the state of the same name. */
+export const HOSTILE_EVENTS = Object.keys(states);
+
+export const hostile = createMachine({
+  id: 'hostile',
+  initial: 'idle',
+  states: { idle: { on: Object.fromEntries(HOSTILE_EVENTS.map((name) => [name, name])) }, ...states },
+});

@@ -1,0 +1,12 @@
+import { readFileSync } from 'node:fs';
+
+/**
+ * Returns a figure of /proc/PID/status in bytes, summed over a process and its children, such as a node and its executor.
+ * @throws Error if the process has ended, or if this is not Linux
+ */
+export function measureMemory(pid: number | string | undefined, field: 'RssAnon' | 'VmRSS'): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
+  const own = 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(status)?.[1] ?? 0);
+  return children.reduce((sum, child) => sum + measureMemory(child, field), own);
+}
