@@ -202,8 +202,8 @@ export class JournaledEngine implements Engine<Bytes> {
       for (const done of flushes) done(failure);
     };
     const folded = () => {
-      this.#folding = null;
       this.#foldingBytes = 0;
+      this.#folding = null;
       this.#prepare(full);
       flushed(null);
     };

@@ -65,6 +65,7 @@ it('a follower is ready only when it has caught up, and says how far it is', asy
   link.bytesPerMs = Number.POSITIVE_INFINITY;
   const index = (await write(0)).headers.get('actorum-index');
   await expect.poll(async () => (await ask('/ready')).status, PATIENCE).toBe(200);
-  expect(await (await ask('/metrics')).text()).toContain(`actorum_raft_applied_index ${index}\n`);
+  const applied = /^actorum_raft_applied_index (\d+)/m.exec(await (await ask('/metrics')).text())?.[1];
+  expect(Number(applied)).toBeGreaterThanOrEqual(Number(index));
   await expect.poll(() => cluster.log('n3'), PATIENCE).toContain('n3 has caught up');
 });

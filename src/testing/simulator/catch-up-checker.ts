@@ -17,7 +17,8 @@ export class CatchUpChecker {
   /** @throws InvariantViolation if a step of a leader makes the snapshot of a living follower useless */
   check(before: RaftContext, event: RaftEvent, after: RaftContext, nowMs: number): void {
     const { id, retainedBytes } = after.settings;
-    if (event.type === 'snapshot.response') this.#heardMs.set(`${id} ${after.term} ${event.from}`, nowMs);
+    if (event.type === 'snapshot.response' || event.type === 'append.response')
+      this.#heardMs.set(`${id} ${after.term} ${event.from}`, nowMs);
     if (event.type !== 'checkpoint.durable') return;
     for (const [follower, { snapshot }] of Object.entries(before.progress)) {
       const index = snapshot?.checkpoint.index ?? -1;
