@@ -100,10 +100,18 @@ export class Outbox {
     this.#fill();
   }
 
-  /** Returns an error message if any of these messages is addressed to a full mailbox, and null otherwise. */
-  checkCapacity(messages: readonly OutboxMessage[]): string | null {
-    const full = messages.find(({ to }) => this.#isFull(to) || this.#store.share?.isFull(to));
-    return full === undefined ? null : `too many events already wait for ${formatName(full.to)}`;
+  /** Reports whether an actor's mailbox is full, in this process or in another. */
+  isFull(name: string): boolean {
+    return this.#isFull(name) || this.#store.share?.isFull(name) === true;
+  }
+
+  /** Tries the messages again that an actor has held. */
+  resume(name: string): void {
+    const mailbox = this.#mailboxes.get(name);
+    if (!mailbox?.isBlocked) return;
+    mailbox.isBlocked = false;
+    this.#schedule(mailbox);
+    this.#fill();
   }
 
   /** Reports whether the jobs that deliver messages to this actor must leave them in the store. */
@@ -129,11 +137,7 @@ export class Outbox {
       if (mailbox.window !== null) mailbox.window.isHolding = true;
       return { discarded };
     }
-    if (mailbox?.isBlocked && result.emitted !== undefined) {
-      mailbox.isBlocked = false;
-      this.#schedule(mailbox);
-      this.#fill();
-    }
+    if (result.emitted !== undefined) this.resume(name);
     return null;
   }
 

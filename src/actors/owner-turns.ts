@@ -4,6 +4,7 @@ import type { JobCause, StepOrder, StepReport, Turn } from './executor/protocol.
 import { createIdleContext } from './live-actor.ts';
 import type { Outbox } from './outbox.ts';
 import type { StepAttempts } from './owner-attempts.ts';
+import { BackPressure } from './owner-back-pressure.ts';
 import type { Job, JobQueue, LoadedActor } from './owner-queue.ts';
 import type { OwnerHost } from './ports.ts';
 import { parseDetails, restingStateOf } from './record.ts';
@@ -41,6 +42,7 @@ const SWEEP_MS = 125;
  */
 export class Turns {
   readonly #host: TurnsHost;
+  readonly #backPressure: BackPressure;
   #batch: readonly RunningTurn[] | null = null;
   /** Jobs up to this id were created before the previous sweep. */
   #sweptId = 0;
@@ -48,6 +50,7 @@ export class Turns {
 
   constructor(host: TurnsHost) {
     this.#host = host;
+    this.#backPressure = new BackPressure(host);
   }
 
   /** Whether `run` would do anything. */
@@ -91,7 +94,7 @@ export class Turns {
       }
       if (running.jobs.length === 0) continue;
       if (done.length === 0) skipped.push(running.actor);
-      else this.#host.queue.schedule(running.actor);
+      else this.#continue(running.actor, done[taken]);
     }
     this.#host.queue.returnTurns(skipped);
   }
@@ -117,24 +120,48 @@ export class Turns {
 
   stop(): void {
     this.#host.timers.clear(SWEEP_TIMER);
+    this.#backPressure.stop();
+  }
+
+  /**
+   * Schedules an actor after its turn.
+   * @param overflow the discarded report of its first job, if that step has sent to a full mailbox
+   */
+  #continue(actor: LoadedActor, overflow: StepReport | undefined): void {
+    const { queue, complete } = this.#host;
+    const [job] = actor.queue;
+    if (overflow === undefined || job === undefined) return queue.schedule(actor);
+    const receiver = this.#findFull(overflow);
+    if (receiver === undefined) return queue.schedule(actor);
+    if (job.request === undefined && job.cause.type !== 'message')
+      return this.#backPressure.holdJob(job, receiver);
+    actor.queue.shift();
+    if (job.request === undefined) {
+      // In memory, the message would take room that the full mailbox needs to get its own messages.
+      complete(job, job.cause, { isHeld: true });
+      this.#backPressure.holdMessage(actor.name, receiver);
+    } else {
+      const text = `too many events wait for ${formatName(receiver)}; repeat the request later`;
+      complete(job, job.cause, {
+        refusal: { type: 'error', code: ERROR.temporarilyUnavailable, text, isBusy: true },
+      });
+    }
+    queue.schedule(actor);
+  }
+
+  #findFull({ sent }: StepReport): string | undefined {
+    return sent?.find(({ to }) => this.#host.outbox.isFull(to))?.to;
   }
 
   /** Completes the jobs of a turn that have a valid report, and returns their number. */
   #takeReports({ actor, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
-    const { outbox, queue, complete, measure } = this.#host;
+    const { queue, complete, measure } = this.#host;
     if (jobs.length === 0) return 0;
-    const overflow = reports.findIndex(
-      ({ sent }) => sent !== undefined && outbox.checkCapacity(sent) !== null,
-    );
+    const overflow = reports.findIndex((report) => this.#findFull(report) !== undefined);
     const taken = overflow === -1 ? reports : reports.slice(0, overflow);
     actor.running = 0;
     actor.queue.splice(0, taken.length);
     if (reports.length > 0) queue.noteTurn(actor, reports);
-    // If a step sends to a full mailbox, discard its result, and run it again with that error, so that it fails.
-    if (overflow !== -1)
-      (jobs[overflow] as Job).fault = {
-        reason: outbox.checkCapacity(reports[overflow]?.sent ?? []) as string,
-      };
     for (const [at, report] of taken.entries()) {
       const { cause } = turn.steps[at] as StepOrder;
       // After a failover or a deploy, many actors get a step that only looks at them. Those would distort the figures.

@@ -144,7 +144,7 @@ export class Owner {
     return this.#queue.length;
   }
 
-  /** The names of the actors whose mailboxes are full. A step fails if it sends a message to one of them. */
+  /** The names of the actors whose mailboxes are full. Their senders wait. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;
   }

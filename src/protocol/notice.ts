@@ -13,6 +13,7 @@ export type Notice = {
     | 'failed actor'
     | 'executor'
     | 'undelivered event'
+    | 'full mailbox'
     | 'actor log'
     | 'clock skew';
   readonly text: string;

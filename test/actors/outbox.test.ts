@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, type AnyStateMachine, assign, createMachine, enqueueActions } from 'xstate';
 import type { MessageQuery, OutboxMessage } from '../../machines/durable/changes.ts';
 import { knowsEvent } from '../../src/actors/actor-types.ts';
@@ -192,6 +192,31 @@ it('no event vanishes or arrives twice, whatever deploys, crashes and pauses com
     expect(owner.outbox.size).toBe(0);
   });
   await fc.assert(property, { numRuns: 40 * MORE });
+});
+
+it('the senders of a full mailbox wait, and lose nothing', async () => {
+  const forward = (type: string) => ({
+    actions: enqueueActions(({ enqueue, system }) => enqueue.sendTo(system.get('inbox/a'), { type })),
+  });
+  const relay = createMachine({ id: 'relay', on: { PASS: forward('PASSED') } });
+  const clock = createMachine({ id: 'clock', after: { 10: forward('TIMED') } });
+  const owner = new MemoryOwner([teller, relay, clock, inbox(['PASSED', 'TIMED', 'TOLD'])]);
+  const isFull = vi.spyOn(Outbox.prototype, 'isFull').mockImplementation((name) => name === 'inbox/a');
+  onTestFinished(() => isFull.mockRestore());
+  await owner.send('teller/a', { type: 'TELL', to: 'relay/a', events: [{ type: 'PASS' }, { type: 'PASS' }] });
+  for (const name of ['clock/a', 'clock/b']) await owner.create(name);
+  await owner.advance(10);
+  expect(await tell(owner, 'TOLD')).toMatchObject({
+    code: 11,
+    text: expect.stringContaining('wait for inbox a'),
+  });
+  expect(await owner.ask('clock/b', { type: 'pause' })).toMatchObject({ status: 'paused' });
+  expect([heard(owner), owner.notices]).toEqual([undefined, [expect.stringContaining('wait for inbox a')]]);
+  isFull.mockRestore();
+  await owner.settle();
+  expect(heard(owner)?.toSorted()).toEqual(['PASSED', 'PASSED', 'TIMED']);
+  await owner.ask('clock/b', { type: 'resume' });
+  expect(heard(owner)).toHaveLength(4);
 });
 
 describe('the outbox', () => {
