@@ -121,9 +121,12 @@ export class Owner {
       takenOverMs: () => this.#takenOverMs,
       complete: (job, cause, result) => this.#complete(job, cause, result),
     });
-    host.executor.attach((message) => {
-      this.#inbox.push(message);
-      host.wake();
+    host.executor.attach({
+      receive: (message) => {
+        this.#inbox.push(message);
+        host.wake();
+      },
+      wake: host.wake,
     });
     store.scan((names, arrivals) => {
       this.#invocations.recover(names);

@@ -45,6 +45,12 @@ export type Returned<T> =
   | { readonly value: T; readonly failure?: undefined }
   | { readonly failure: string; readonly isLost?: true };
 
+type ExecutorOwner = {
+  receive(message: ActorReport | Loss): void;
+  /** Called when a new executor is ready for steps. */
+  wake(): void;
+};
+
 type PendingCall = {
   readonly command: Extract<Command, { type: 'call' }>;
   done(returned: Returned<unknown>): void;
@@ -74,7 +80,7 @@ export class Executor {
   readonly #calls = new TransientMap<number, PendingCall>();
   readonly #onStopped: (() => void)[] = [];
   #link: Link | null = null;
-  #owner: ((message: ActorReport | Loss) => void) | null = null;
+  #owner: ExecutorOwner | null = null;
   /** The present executor has got commands of the owner. */
   #isUsed = false;
   #commands: Command[] = [];
@@ -102,8 +108,8 @@ export class Executor {
     return this.#lastId;
   }
 
-  /** Sends all reports about actors to this function, until `detach`. */
-  attach(owner: (message: ActorReport | Loss) => void): void {
+  /** Sends all reports about actors to this owner, until `detach`. */
+  attach(owner: ExecutorOwner): void {
     this.#owner = owner;
   }
 
@@ -202,13 +208,14 @@ export class Executor {
     const calls = [...this.#calls.values()].map(({ command }) => command);
     this.#commands = [...this.#commands.filter(({ type }) => type !== 'call'), ...calls];
     this.flush();
+    this.#owner?.wake();
   }
 
   #receive(reports: readonly Report[]): void {
     for (const report of reports) {
       if (report.type === 'notice') emit(this.notices, report);
       else if (report.type === 'return') this.#return(report.id, report as Returned<unknown>);
-      else if (this.#isRunning) this.#owner?.(report);
+      else if (this.#isRunning) this.#owner?.receive(report);
     }
   }
 
@@ -234,7 +241,7 @@ export class Executor {
       this.#return(culprit.id, { failure: ending.reason });
     // An unknown culprit may be a call, so none is repeated.
     if (culprit === null || culprit === 'module') this.#failCalls('the executor has restarted');
-    this.#owner?.(loss);
+    this.#owner?.receive(loss);
   }
 
   #complain({ reason }: Ending): void {

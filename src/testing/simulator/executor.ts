@@ -36,7 +36,8 @@ export class SimulatedExecutor extends Executor implements FaultyExecutor {
   }
 
   kill(): void {
-    this.#latest.process?.kill();
+    // A real node exits if its first executor ends while it loads. The fault `kill` covers that.
+    if (this.isRunning || this.restarts > 0) this.#latest.process?.kill();
   }
 }
 

@@ -128,3 +128,12 @@ it('random machines with children pass under every fault', () => {
     ).toBeNull();
   }
 });
+
+it.each(Object.entries({ order, seats }))('%s loses nothing when executors hang and die', (_, model) => {
+  const nemesis = 'executor-hangs@1,executor-dies@3,kill@0.3,duplicate:0.05';
+  for (const seed of seeds(1)) {
+    const { failure, stats } = simulateActors(model, seed, { nodes: '3', 'time-limit': '4', nemesis });
+    expect(failure, `seed ${seed}`).toBeNull();
+    expect(stats.faults['executor-dies']).toBeGreaterThan(0);
+  }
+});
