@@ -27,5 +27,13 @@ export type BackupRecord =
     }
   /** An event in the outbox, waiting or undelivered, with its position in its commit. */
   | { readonly message: OutboxMessage; readonly index: number; readonly place: number }
-  /** The idempotency records of a client: `floor` is its `ackedBelow`, and `results` has the stored result of each number. */
-  | { readonly requests: string; readonly floor: number; readonly results: readonly Json[] };
+  /**
+   * The idempotency records of a client: `floor` is its `ackedBelow`, and `results` has the stored result of each number.
+   * `retentionMs` is the rest of their retention. Default: an hour.
+   */
+  | {
+      readonly requests: string;
+      readonly floor: number;
+      readonly results: readonly Json[];
+      readonly retentionMs?: number;
+    };

@@ -101,6 +101,8 @@ export type ActorChange = {
     readonly idempotencyKey: IdempotencyKey;
     readonly hash: number;
     readonly outcome?: Outcome;
+    /** How long the store must keep the record. Default: `RETENTION_MS.internal`. */
+    readonly retentionMs?: number;
   };
   /** The cause of the step, for the checker. Only clusters under test record it. */
   readonly cause?: string;

@@ -29,6 +29,7 @@ export type CommitOperation = Omit<ActorChange, 'row' | 'step' | 'request'> & {
     readonly once: EncodedIdempotencyKey;
     readonly hash: number;
     readonly outcome?: Outcome;
+    readonly retentionMs?: number;
   };
 };
 
@@ -61,9 +62,8 @@ export function encodeChange(change: ActorChange): CommitOperation {
   if (kept !== undefined) op.kept = kept;
   if (discarded !== undefined) op.discarded = discarded;
   if (request !== undefined) {
-    const { hash, outcome } = request;
-    const once = encodeIdempotencyKey(request.idempotencyKey);
-    op.request = outcome === undefined ? { once, hash } : { once, hash, outcome };
+    const { idempotencyKey, ...record } = request;
+    op.request = { once: encodeIdempotencyKey(idempotencyKey), ...record };
   }
   if (cause !== undefined) op.cause = cause;
   return op;
@@ -80,9 +80,8 @@ export function decodeChange(op: CommitOperation): ActorChange {
   if (kept !== undefined) change.kept = kept;
   if (discarded !== undefined) change.discarded = discarded;
   if (request !== undefined) {
-    const { hash, outcome } = request;
-    const idempotencyKey = decodeIdempotencyKey(request.once);
-    change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
+    const { once, ...record } = request;
+    change.request = { idempotencyKey: decodeIdempotencyKey(once), ...record };
   }
   if (cause !== undefined) change.cause = cause;
   return change;

@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
+import { RETENTION_MS } from '../protocol/idempotency.ts';
 import { checkXStateVersion } from '../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { hash } from '../util/hash.ts';
@@ -44,6 +45,11 @@ export type DurableMeta = {
    * forever.
    */
   readonly retention?: number | string;
+  /**
+   * How long an actor remembers each idempotency key that a caller has chosen, in milliseconds or as a string such as
+   * `3 days`. Default: a day. A shorter time than a minute counts as a minute.
+   */
+  readonly idempotencyRetention?: number | string;
   /** The name under which children find the actor with `system.get`, like the option `systemId` of `createActor`. */
   readonly systemId?: string;
   readonly classes?: { readonly [name: string]: StoredClass };
@@ -60,6 +66,7 @@ export const CLUSTER_META: readonly string[] = [
   'migrate',
   'history',
   'retention',
+  'idempotencyRetention',
   'systemId',
   'classes',
   'sources',
@@ -81,6 +88,8 @@ export type ActorType = {
   readonly historySteps: number | null;
   /** How long to keep finished actors, or null to keep them forever. */
   readonly retentionMs: number | null;
+  /** How long to keep the record of a plain idempotency key. */
+  readonly idempotencyRetentionMs: number;
   readonly systemId: string | undefined;
   /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
@@ -279,7 +288,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;
-  const { creation = 'implicit', history, retention, systemId } = (machine.config.meta ?? {}) as DurableMeta;
+  const { creation = 'implicit', history, systemId } = (machine.config.meta ?? {}) as DurableMeta;
   if (creation !== 'implicit' && creation !== 'explicit') {
     const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
     throw new UsageError(text, 'it takes "implicit" or "explicit"');
@@ -288,12 +297,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     const text = `meta.history of ${name} is ${JSON.stringify(history)}`;
     throw new UsageError(text, `it takes a number of steps from 0 to ${MAX_HISTORY}`);
   }
-  const retentionMs = retention === undefined ? null : durationOf(retention);
-  if (retention !== undefined && retentionMs === null)
-    throw new UsageError(
-      `meta.retention of ${name} is ${JSON.stringify(retention)}`,
-      `it takes ${DURATIONS}`,
-    );
+  const keysMs = readDuration(name, machine, 'idempotencyRetention') ?? RETENTION_MS.plain;
   if (systemId !== undefined && (typeof systemId !== 'string' || systemId === ''))
     throw new UsageError(
       `meta.systemId of ${name} is ${JSON.stringify(systemId)}`,
@@ -305,12 +309,27 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     exported: machine,
     systemId,
     historySteps: history ?? null,
-    retentionMs,
+    retentionMs: readDuration(name, machine, 'retention'),
+    idempotencyRetentionMs: Math.min(Math.max(Math.ceil(keysMs), RETENTION_MS.least), RETENTION_MS.most),
     schemas: readSchemas(name, machine),
     version: machine.version ?? '',
     chain: buildChain(versions),
     isExplicit: creation === 'explicit',
   };
+}
+
+/** Returns a duration of `meta` in milliseconds, or null if the machine leaves it out. */
+function readDuration(
+  name: string,
+  machine: AnyStateMachine,
+  field: 'retention' | 'idempotencyRetention',
+): number | null {
+  const given = (machine.config.meta as DurableMeta | undefined)?.[field];
+  if (given === undefined) return null;
+  const ms = durationOf(given);
+  if (ms !== null) return ms;
+  const shown = typeof given === 'number' ? given : JSON.stringify(given);
+  throw new UsageError(`meta.${field} of ${name} is ${shown}`, `it takes ${DURATIONS}`);
 }
 
 /**

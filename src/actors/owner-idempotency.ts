@@ -1,5 +1,11 @@
 import type { ActorRow } from '../../machines/durable/changes.ts';
-import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+import {
+  type ActorOperation,
+  ERROR,
+  type IdempotencyKey,
+  isPlainKey,
+  type Outcome,
+} from '../../machines/operations.ts';
 import { buildReusedKeyError } from '../protocol/idempotency.ts';
 import { hash } from '../util/hash.ts';
 import { TransientMap } from '../util/transient-map.ts';
@@ -13,6 +19,11 @@ export type Reply = (outcome: Outcome, index: number) => void;
 export type Request = {
   /** The key used to detect retries, or null if the request will never be retried. */
   readonly idempotencyKey: IdempotencyKey | null;
+  /**
+   * Set if the caller has chosen `idempotencyKey`. A refusal leaves that key unused, so it is recorded under
+   * `refusalKey` instead. That key is null for a request without copies.
+   */
+  readonly plain?: { readonly refusalKey: IdempotencyKey | null } | undefined;
   /** A hash of the request's contents, used to detect an idempotency key that is reused for a different request. */
   readonly hash: number;
   /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
@@ -43,7 +54,14 @@ export class Deduplicator {
     this.#host = host;
   }
 
-  admit(op: ActorOperation, idempotencyKey: IdempotencyKey | null, reply: Reply, startByMs: number): void {
+  /** @see Owner.request */
+  admit(
+    op: ActorOperation,
+    idempotencyKey: IdempotencyKey | null,
+    reply: Reply,
+    startByMs: number,
+    refusalKey: IdempotencyKey | null,
+  ): void {
     const name = nameOf(op.actor, op.id);
     const { ifIndex } = op;
     if (idempotencyKey === null)
@@ -59,7 +77,7 @@ export class Deduplicator {
     const duplicates = this.#duplicates.get(id);
     if (duplicates !== undefined) {
       duplicates.push((index) => {
-        if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs);
+        if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
         // The key was reused for a different actor, which has since moved to another process.
         else reply(buildReusedKeyError(idempotencyKey), index);
       });
@@ -68,6 +86,7 @@ export class Deduplicator {
     this.#duplicates.set(id, []);
     this.#host.submit(name, op, {
       idempotencyKey,
+      plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
       hash: hash(0, `${op.type} ${ifIndex} ${name} ${getPayload(op)}`),
       ifIndex,
       startByMs,

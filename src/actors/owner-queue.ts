@@ -131,12 +131,16 @@ export class JobQueue {
     this.#actors.set(name, actor);
     const job = this.createJob(actor, cause, request);
     job.isRepeat = isRepeat;
+    if (request?.plain?.refusalKey != null)
+      this.#store.load(name, request.plain.refusalKey, ({ storedResult }) => {
+        request.storedResult = storedResult;
+      });
     this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
       if (actor.row === undefined) {
         actor.row = row;
         actor.index = index;
       }
-      if (request !== undefined) request.storedResult = storedResult;
+      if (request !== undefined) request.storedResult ??= storedResult;
       if (actor.row?.dueMs != null)
         this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
       if (cause.type === 'due') actor.dueJobs += 1;

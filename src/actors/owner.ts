@@ -1,6 +1,7 @@
 import { type ActorChange, type ActorRow, bytesOf, outcomeOf } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+import { RETENTION_MS } from '../protocol/idempotency.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { innerFrames } from '../util/format.ts';
@@ -11,7 +12,7 @@ import { Invocations } from './invocations.ts';
 import { Outbox } from './outbox.ts';
 import { StepAttempts } from './owner-attempts.ts';
 import { ExpirySweeper } from './owner-expiry.ts';
-import { answerRetry, Deduplicator, type Reply } from './owner-idempotency.ts';
+import { answerRetry, Deduplicator, type Reply, type Request } from './owner-idempotency.ts';
 import { MigrationPass } from './owner-migration.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
@@ -168,14 +169,17 @@ export class Owner {
    * @param idempotencyKey null if the request will never be retried
    * @param reply called after the commit. It is never called if this owner is closed first
    * @param startByMs the request is refused if its step has not started by this wall-clock time
+   * @param refusalKey a numbered key that all forwarded copies of this request share. A refusal does not use up a plain
+   * `idempotencyKey`. It is recorded under this key, so that no later copy is applied
    */
   request(
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
     reply: Reply,
     startByMs = Number.POSITIVE_INFINITY,
+    refusalKey: IdempotencyKey | null = null,
   ): void {
-    this.#deduplicator.admit(op, idempotencyKey, reply, startByMs);
+    this.#deduplicator.admit(op, idempotencyKey, reply, startByMs, refusalKey);
   }
 
   /**
@@ -365,7 +369,7 @@ export class Owner {
    */
   #buildChange({ job: { actor, request }, cause, result }: CompletedJob): ActorChange | null {
     const { name } = actor;
-    const { row, emitted, sent = [], refusal, history, recordedCause, timeMs } = result;
+    const { row, emitted, sent = [], history, recordedCause, timeMs } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
       name,
       timeMs,
@@ -381,14 +385,28 @@ export class Owner {
     // The invocations of a recovered actor start only when its earlier writes are committed.
     else if (request === undefined && row === undefined)
       return cause.type === 'recover' && actor.writes > 0 ? change : null;
-    // Do not store a temporary error under the idempotency key, because a retry must execute the request again.
-    if (request?.idempotencyKey != null && refusal?.code !== ERROR.temporarilyUnavailable) {
-      const { idempotencyKey, hash } = request;
-      const outcome = outcomeWithoutStep(cause, result);
-      change.request = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
-    }
+    const record = request && this.#buildRecord(name, request, cause, result);
+    if (record !== undefined) change.request = record;
     if (recordedCause !== undefined) change.cause = recordedCause;
     return change;
+  }
+
+  /** Builds the idempotency record of a request. Returns undefined if a retry must execute the request again. */
+  #buildRecord(
+    name: string,
+    { idempotencyKey, plain, hash }: Request,
+    cause: JobCause | Edit,
+    result: StepResult,
+  ): ActorChange['request'] {
+    const { refusal } = result;
+    if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
+    const outcome = outcomeWithoutStep(cause, result);
+    const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
+    if (plain === undefined) return record;
+    if (refusal !== undefined)
+      return plain.refusalKey === null ? undefined : { ...record, idempotencyKey: plain.refusalKey };
+    const type = this.#host.types.get(splitName(name)[0]);
+    return { ...record, retentionMs: type?.idempotencyRetentionMs ?? RETENTION_MS.plain };
   }
 
   /**

@@ -2,6 +2,7 @@ import type { AnyStateMachine } from 'xstate';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
+import { CALL_OPTIONS, checkOptionNames } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
@@ -143,11 +144,9 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return this.#change('delete', {}, options);
   }
 
-  async #change(
-    action: string,
-    state: object,
-    { all, onProgress, ...call }: BulkOptions,
-  ): Promise<BulkResult> {
+  async #change(action: string, state: object, options: BulkOptions): Promise<BulkResult> {
+    checkOptionNames(action, options, ['all', 'onProgress', ...CALL_OPTIONS]);
+    const { all, onProgress, ...call } = options;
     const { key, path } = this.#target;
     const content = bodyOf({ ...state, action }, 'state');
     const { limit = Number.POSITIVE_INFINITY } = this.#options;

@@ -4,8 +4,16 @@ import { abortable, aborts } from './abort.ts';
 import { type Followed, followActor } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import { LONGEST_DEADLINE_MS } from './options.ts';
-import { type CallOptions, perform } from './perform.ts';
+import {
+  CALL_OPTIONS,
+  CHANGE_OPTIONS,
+  checkOptionNames,
+  LONGEST_DEADLINE_MS,
+  PAGE_OPTIONS,
+  READ_OPTIONS,
+  WATCH_OPTIONS,
+} from './options.ts';
+import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { pagesOf, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
 import { ClusterActorRef } from './ref.ts';
 import type { Request } from './request.ts';
@@ -15,7 +23,7 @@ import { follow } from './stream.ts';
 import { bodyOf, RICH_JSON } from './values.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
 
-export type SendOptions = CallOptions & {
+export type SendOptions = ChangeOptions & {
   /** Sends only if the actor had no event since this snapshot. Otherwise the operation fails with status 412. */
   readonly ifUnchanged?: { readonly index: number } | undefined;
 };
@@ -39,6 +47,8 @@ export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOption
   readonly create?: boolean | undefined;
 };
 
+const SEND_OPTIONS = ['ifUnchanged', ...CHANGE_OPTIONS];
+
 type Target = Pick<Request, 'key' | 'path'> & {
   readonly actor: { readonly type: string; readonly id: string };
 };
@@ -56,6 +66,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   #sent: Promise<unknown> | null = null;
 
   constructor(connection: Connection, type: string, id: string, options: WatchOptions) {
+    checkOptionNames('actor', options, WATCH_OPTIONS);
     const path = `/actors/${partOf('type', type)}/${partOf('id', id)}`;
     const target = { key: `${type}/${id}`, path, actor: { type, id } };
     super((demand) =>
@@ -77,7 +88,9 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * const isPaid = useSelector(ref, (snapshot) => snapshot.matches('paid'));
    * @throws RequestFailed with status 404 if the actor does not exist and is not created
    */
-  async ref({ input, create, ...call }: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
+  async ref(options: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
+    checkOptionNames('ref', options, ['input', 'create', ...CALL_OPTIONS]);
+    const { input, create, ...call } = options;
     const [connection, target] = [this.#connection, this.#target];
     const read = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
     let found = await read();
@@ -115,6 +128,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Sends an event. It is applied once, even if it had to be sent several times. Events that you send through the same
    * object arrive in the order of the calls. Only one that failed with `applied: 'unknown'` may still arrive later.
    *
+   * @example
+   * await order.send({ type: 'PAID' }, { idempotencyKey: webhook.id });
    * @returns the snapshot after the event, with what the actor has emitted
    * @throws RequestFailed with status 409 if the actor does not take the event in its state. The error has the state as
    *   `value`, and the types of events that it takes as `takes`.
@@ -128,8 +143,10 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Creates the actor, and resolves with its first snapshot. Without an input, the machine gets `{ id }`.
    * @throws RequestFailed with status 409 if the actor exists
    */
-  async create(options: CallOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
-    return await this.#change('create', 'PUT', bodyOf({ input: options.input }, ''), options);
+  async create(options: ChangeOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
+    checkOptionNames('create', options, ['input', ...CHANGE_OPTIONS]);
+    const { input, ...call } = options;
+    return await this.#change('create', 'PUT', bodyOf({ input }, ''), call);
   }
 
   /**
@@ -198,7 +215,9 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * for (const { time, event, value } of await order.history()) console.log(new Date(time), event.type, value);
    * @throws RequestFailed with status 404 if the actor does not exist
    */
-  history({ after, ...options }: HistoryOptions = {}): List<HistoryStep<M>> {
+  history(given: HistoryOptions = {}): List<HistoryStep<M>> {
+    checkOptionNames('history', given, PAGE_OPTIONS);
+    const { after, ...options } = given;
     const connection = this.#connection;
     const request = { type: 'history', key: this.#target.key, path: `${this.#target.path}/history` };
     return new List(async function* () {
@@ -226,6 +245,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     options: SendOptions,
     suffix = '',
   ): Promise<ActorSnapshot<M>> {
+    checkOptionNames(type, options, SEND_OPTIONS);
     const { ifUnchanged } = options;
     const { key, path } = this.#target;
     const condition = ifUnchanged && {
@@ -254,6 +274,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * does not exist.
    */
   async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
+    checkOptionNames('getSnapshot', options, READ_OPTIONS);
     return (await readActor<M>(this.#connection, this.#target, options)).snapshot;
   }
 

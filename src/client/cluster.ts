@@ -6,14 +6,22 @@ import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import { type CallOptions, perform } from './perform.ts';
+import {
+  CALL_OPTIONS,
+  CHANGE_OPTIONS,
+  checkOptionNames,
+  PAGE_OPTIONS,
+  READ_OPTIONS,
+  WATCH_OPTIONS,
+} from './options.ts';
+import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
 import { changesOf, entriesOf, getEntry, pathOf, toEntry } from './reads.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
 import { Watch } from './watch.ts';
 
-export type WriteOptions = CallOptions & {
+export type WriteOptions = ChangeOptions & {
   /**
    * Writes only if the key is as in this entry, from `get`, `list`, `watch` or `put`. Otherwise the operation fails with
    * status 412.
@@ -30,6 +38,10 @@ export type PutOptions = WriteOptions & {
   /** Writes only if the key does not exist. Otherwise the operation fails with status 412. */
   readonly ifAbsent?: boolean | undefined;
 };
+
+const WRITE_OPTIONS = ['ifUnchanged', 'context', ...CHANGE_OPTIONS];
+const PUT_OPTIONS = ['ifAbsent', ...WRITE_OPTIONS];
+const LIST_OPTIONS = ['prefix', ...PAGE_OPTIONS];
 
 /** A cluster, as applications see it. Created by `connect`. */
 export class Cluster {
@@ -55,6 +67,7 @@ export class Cluster {
    * @throws RequestFailed with status 409 if the key has several values in the conflict store
    */
   async get<T = unknown>(key: string, options: ReadOptions = {}): Promise<Entry<T | undefined>> {
+    checkOptionNames('get', options, READ_OPTIONS);
     return (await getEntry<T>(this.#connection, key, options)).entry;
   }
 
@@ -69,6 +82,7 @@ export class Cluster {
    * @throws TypeError if the value is undefined, or contains a map, a set or a number that is not finite
    */
   async put<T>(key: string, value: T, options: PutOptions = {}): Promise<Entry<T>> {
+    checkOptionNames('put', options, PUT_OPTIONS);
     const body = encodeValue(key, value);
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
@@ -81,6 +95,7 @@ export class Cluster {
    * @throws RequestFailed with status 412 if the condition does not hold
    */
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
+    checkOptionNames('delete', options, WRITE_OPTIONS);
     const headers = buildHeaders(options.ifUnchanged, options.context);
     const request = { type: 'delete', key, method: 'DELETE', path: pathOf(key), headers } as const;
     const reply = await perform(this.#connection, request, options);
@@ -101,12 +116,14 @@ export class Cluster {
    * await cluster.put('cart', [...new Set(values.flat()), 'milk'], { context });
    * @throws RequestFailed with status 400 on any other cluster
    */
-  siblings<T = unknown>(key: string, options: CallOptions = {}): Promise<Siblings<T>> {
-    return readSiblings(this.#connection, key, options);
+  async siblings<T = unknown>(key: string, options: CallOptions = {}): Promise<Siblings<T>> {
+    checkOptionNames('siblings', options, CALL_OPTIONS);
+    return await readSiblings(this.#connection, key, options);
   }
 
   /** Lists the keys of the conflict store with all their values. @see siblings @see list */
   listSiblings<T = unknown>(options: ListOptions = {}): List<Siblings<T>> {
+    checkOptionNames('listSiblings', options, LIST_OPTIONS);
     return new List(() => listSiblings<T>(this.#connection, options));
   }
 
@@ -123,6 +140,7 @@ export class Cluster {
     combine: (values: readonly T[]) => T | undefined | Promise<T | undefined>,
     options: CallOptions = {},
   ): Promise<Entry<T | undefined>> {
+    checkOptionNames('merge', options, CALL_OPTIONS);
     const { values, context } = await this.siblings<T>(key, options);
     const value = await combine(values);
     if (value === undefined) return this.delete(key, { ...options, context });
@@ -142,6 +160,7 @@ export class Cluster {
     change: (value: T | undefined) => T | undefined,
     options: CallOptions = {},
   ): Promise<Entry<T | undefined>> {
+    checkOptionNames('update', options, CALL_OPTIONS);
     for (;;) {
       const entry = await this.get<T>(key, { ...options, consistency: 'linearizable' });
       if (this.#connection.mode !== null) {
@@ -169,6 +188,7 @@ export class Cluster {
    * for await (const { key, value } of cluster.list<User>({ prefix: 'users/' })) … // page by page, for many
    */
   list<T = unknown>(options: ListOptions = {}): List<Entry<T>> {
+    checkOptionNames('list', options, LIST_OPTIONS);
     const connection = this.#connection;
     return new List(async function* () {
       for await (const { items } of entriesOf<T>(connection, options))
@@ -189,6 +209,7 @@ export class Cluster {
    * for await (const { key, value } of cluster.watch({ prefix: 'users/' })) …
    */
   watch<T = unknown>(target: Target, options: WatchOptions = {}): Watch<Entry<T | undefined>> {
+    checkOptionNames('watch', options, WATCH_OPTIONS);
     const connection = this.#connection;
     return new Watch((demand) =>
       defer(() => changesOf<T>(connection, target, options.since, demand)).pipe(

@@ -20,7 +20,7 @@ export type { Cluster, PutOptions, WriteOptions } from './cluster.ts';
 export { connect } from './connect.ts';
 export type { List } from './list.ts';
 export type { ConnectOptions, Consistency } from './options.ts';
-export type { CallOptions } from './perform.ts';
+export type { CallOptions, ChangeOptions } from './perform.ts';
 export type { Entry, ListOptions, ReadOptions, WatchOptions } from './reads.ts';
 export type { ClusterActorRef, ConnectionState, RefSnapshot, RefusedEvent } from './ref.ts';
 export { type Issue, RequestFailed } from './request-failed.ts';

@@ -36,8 +36,45 @@ export type Settings = {
   readonly [name in keyof Omit<ConnectOptions, 'token' | 'credentials'>]-?: NonNullable<ConnectOptions[name]>;
 } & Pick<ConnectOptions, 'token' | 'credentials'>;
 
-/** @throws RangeError that names the option, its value and what is allowed */
+/** The names of the options that several operations take. */
+export const CALL_OPTIONS = ['signal', 'deadlineMs'] as const;
+export const READ_OPTIONS = ['consistency', ...CALL_OPTIONS] as const;
+export const PAGE_OPTIONS = ['after', 'limit', ...READ_OPTIONS] as const;
+export const CHANGE_OPTIONS = ['idempotencyKey', ...CALL_OPTIONS] as const;
+export const WATCH_OPTIONS = ['since', 'signal'] as const;
+const CONNECT_OPTIONS = [
+  'token',
+  'headers',
+  'credentials',
+  'batch',
+  'consistency',
+  'deadlineMs',
+  'timeoutMs',
+  'index',
+  'fetch',
+] satisfies (keyof ConnectOptions)[];
+
+/**
+ * Refuses unknown options. A misspelled condition or idempotency key would otherwise be ignored.
+ * @throws TypeError that names the option and the known ones
+ */
+export function checkOptionNames(operation: string, options: object, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`the options of ${operation} are ${String(options)}: write an object`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new TypeError(`there is no option "${unknown}": ${operation} takes ${known.join(', ')}`);
+}
+
+/** @throws TypeError or RangeError that names the option, its value and what is allowed */
 export function settingsOf(options: ConnectOptions): Settings {
+  checkOptionNames('connect', options, CONNECT_OPTIONS);
+  const headers = Object.fromEntries(new Headers(options.headers));
+  if ('idempotency-key' in headers || 'idempotency-floor' in headers) {
+    throw new TypeError(
+      'option "headers" has Idempotency-Key or Idempotency-Floor, which all calls would share: give each call the option "idempotencyKey"',
+    );
+  }
   const { token, consistency = 'linearizable', deadlineMs = 5000, timeoutMs = 1000, index = 0 } = options;
   if (consistency !== 'linearizable' && consistency !== 'session') {
     throw new RangeError(
@@ -51,7 +88,7 @@ export function settingsOf(options: ConnectOptions): Settings {
   return {
     token,
     credentials: options.credentials,
-    headers: Object.fromEntries(new Headers(options.headers)),
+    headers,
     batch: options.batch ?? true,
     consistency,
     deadlineMs: checkDeadline(deadlineMs),

@@ -1,3 +1,4 @@
+import { escapeKey } from '../../machines/operations.ts';
 import { aborts } from './abort.ts';
 import { classify, type Failure, MODE, type Reply, unanswered } from './answers.ts';
 import type { Exchanged } from './batches.ts';
@@ -5,13 +6,22 @@ import type { Connection } from './connection.ts';
 import { checkDeadline } from './options.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
-import { RequestFailed } from './request-failed.ts';
+import { inBrief, RequestFailed } from './request-failed.ts';
 
 export type CallOptions = {
   /** Ends the operation early. It then fails with the reason of the signal as `cause`. */
   readonly signal?: AbortSignal | undefined;
   /** How long the operation may take with all its attempts; by default `deadlineMs` of the client. */
   readonly deadlineMs?: number | undefined;
+};
+
+export type ChangeOptions = CallOptions & {
+  /**
+   * Of all calls with this text for the same actor or key, one is applied, and the others get its answer. Use the id of a
+   * webhook, or `self.id` in a promise. It has 1 to 255 characters, and lasts a day or `meta.idempotencyRetention`. A
+   * refused call does not use it up.
+   */
+  readonly idempotencyKey?: string | undefined;
 };
 
 /** The timeout of an attempt doubles up to this. Nodes wait no longer for a request to arrive. */
@@ -84,13 +94,14 @@ class Lifetime {
 export async function perform(
   connection: Connection,
   given: Request,
-  call: CallOptions,
+  call: ChangeOptions,
   turn: Promise<unknown> | null = null,
 ): Promise<Reply> {
   const { nodes, options, closed, batches } = connection;
   const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
   let named: ReturnType<Connection['named']> | undefined;
-  let request = given;
+  const { idempotencyKey } = call;
+  let request = idempotencyKey === undefined ? given : addKey(given, idempotencyKey);
   const lifetime = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
   let [attempts, mayBeApplied] = [0, false];
@@ -98,9 +109,10 @@ export async function perform(
   let why = 'the one before it has no answer yet';
   try {
     if (turn !== null) await lifetime.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && connection.mode === null;
     // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
-    named = given.method === 'GET' || connection.mode !== null ? undefined : connection.named(given);
-    request = named?.request ?? given;
+    named = needsNumber ? connection.named(given) : undefined;
+    request = named?.request ?? request;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();
@@ -113,7 +125,7 @@ export async function perform(
       const seen = connection.index;
       // A repetition goes alone, in case that another call of its batch was the slow one.
       const mayShare = attempts === 1 && options.batch && !request.isPage;
-      const isUnrepeatable = request.method !== 'GET' && named === undefined;
+      const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
       const answer = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
         batches.exchange(node, request, mayShare, done),
       );
@@ -148,8 +160,10 @@ export async function perform(
         connection.saw(result.index);
         return result;
       }
-      // The cluster decides these when it applies the request. So they hold for all earlier attempts, too.
-      const isDecided = result.status === 412 || result.refusal?.takes !== undefined;
+      // The cluster decides these when it applies the request. So they hold for all earlier attempts, too. A refusal
+      // leaves the caller's own key unused, so an earlier attempt with that key may still be applied.
+      const isDecided =
+        idempotencyKey === undefined && (result.status === 412 || result.refusal?.takes !== undefined);
       mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
       const isFinal = isUnrepeatable && mayBeApplied;
       last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };
@@ -168,6 +182,13 @@ export async function perform(
     last?.failure.isTransient === false ? last.failure.reason : ended,
     call.signal?.aborted ? { cause: call.signal.reason } : undefined,
   );
+}
+
+/** @throws TypeError if the key is no text, or is empty */
+function addKey(request: Request, key: string): Request {
+  if (typeof key !== 'string' || key === '')
+    throw new TypeError(`option "idempotencyKey" is ${inBrief(key)}: it is a text of 1 to 255 characters`);
+  return { ...request, headers: { ...request.headers, 'idempotency-key': escapeKey(key) } };
 }
 
 function silence(request: Request, reason: string): Failure {

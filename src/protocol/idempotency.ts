@@ -1,6 +1,6 @@
 import type { BackupRecord } from '../../machines/backup.ts';
 import { type Json, lengthOf } from '../../machines/json.ts';
-import { ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../machines/operations.ts';
 
 /** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */
 
@@ -21,6 +21,16 @@ export type EncodedResults = readonly (readonly [number: number, result: Encoded
 type NumberedResult = StoredResult & { readonly number: number };
 type ClientRecord = Extract<BackupRecord, { requests: string }>;
 
+/**
+ * How long a store keeps a record. `plain` is the default for a key that the caller has chosen. `internal` is for
+ * numbered keys and for counts of attempts. `least` outlasts the copies that nodes forward, and `most` is a century.
+ */
+export const RETENTION_MS = {
+  plain: 24 * 3_600_000,
+  internal: 3_600_000,
+  least: 60_000,
+  most: 36_525 * 24 * 3_600_000,
+} as const;
 /** The most results that the Raft store keeps for a client that does not acknowledge its answers. */
 export const MAX_RESULTS = 10_000;
 /** A stored result includes the view of its actor only if the view has at most this many characters. */
@@ -48,8 +58,7 @@ export function decodeResult([index, outcome, hash]: EncodedResult): StoredResul
  * is, because a client numbers its requests across all actors and keys.
  */
 export function scopeToTarget(key: IdempotencyKey, target: string): IdempotencyKey {
-  const isNumbered = key.number !== 0 || key.ackedBelow !== 0;
-  return isNumbered ? key : { ...key, clientId: `${target}\n${key.clientId}` };
+  return isPlainKey(key) ? { ...key, clientId: `${target}\n${key.clientId}` } : key;
 }
 
 /**
@@ -86,6 +95,7 @@ export function encodeClientRecords(
   clientId: string,
   ackedBelow: number,
   results: readonly NumberedResult[],
+  retentionMs: number,
 ): readonly ClientRecord[] {
   const records: { requests: string; floor: number; results: EncodedResults }[] = [];
   const lastDropped = results.at(-MAX_RESULTS - 1)?.number ?? -1;
@@ -96,7 +106,7 @@ export function encodeClientRecords(
     return [number, encodeResult({ index, outcome: OVERFLOWED, hash })] as const;
   });
   records.push({ requests: clientId, floor: Math.max(ackedBelow, lastDropped + 1), results: inline });
-  return records as unknown as ClientRecord[];
+  return records.map((record) => ({ ...record, retentionMs })) as unknown as ClientRecord[];
 }
 
 /** Reads a backup record of a client, or an overflow record. Results that have moved to an overflow record are left out. */

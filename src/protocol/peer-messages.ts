@@ -244,6 +244,7 @@ function isActorChange(change: Fields): boolean {
       (isFields(request) &&
         isIdempotencyKey(request.once) &&
         isCount(request.hash) &&
+        isOptionalCount(request.retentionMs) &&
         (request.outcome === undefined || isOutcome(request.outcome))))
   );
 }

@@ -26,7 +26,8 @@ export function isOutboxMessage(value: unknown): boolean {
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
-  ['once/', v.tuple([count, count, results])],
+  ['once/', v.tuple([count, count, results, count])],
+  ['expiry/', v.tuple([count, v.string()])],
   [
     'actors/',
     v.tuple([count, v.tuple([v.custom(isEncodedRow), v.number(), v.tuple([count, count, count]), steps])]),
@@ -34,7 +35,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['blocks/', v.tuple([count, steps])],
   ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
   ['count/', v.tuple([count, v.tuple([count, summary])])],
-  ['minutes', v.tuple([count, v.tuple([count, v.array(count), v.nullable(v.string())])])],
+  ['minutes', v.tuple([count, count])],
   ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
   ['waiting/', v.tuple([count, v.string()])],
@@ -80,7 +81,10 @@ const RECORDS = new Map<string | undefined, v.GenericSchema>([
     }),
   ],
   ['message', v.strictObject({ message: v.custom(isOutboxMessage), index: count, place: count })],
-  ['requests', v.strictObject({ requests: v.string(), floor: count, results: results })],
+  [
+    'requests',
+    v.strictObject({ requests: v.string(), floor: count, results, retentionMs: v.optional(count) }),
+  ],
 ]);
 
 export function isRestoreOperation(op: unknown): op is RestoreOperation {

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
-import type { IdempotencyKey } from '../../machines/operations.ts';
+import { escapeKey, type IdempotencyKey, isPlainKey } from '../../machines/operations.ts';
 import { malformed } from '../actors/errors.ts';
 import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
 
@@ -127,7 +127,7 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
   if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
   }
-  if (ackedBelow === null) return { clientId: name, number: 0, ackedBelow: 0 };
+  if (ackedBelow === null) return { clientId: escapeKey(name), number: 0, ackedBelow: 0 };
   const cut = name.lastIndexOf('-') + 1;
   const digits = name.slice(cut);
   if (cut < 2 || !/^\d{1,15}$/.test(digits) || Number(digits) < ackedBelow) {
@@ -142,7 +142,7 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
  * and interfere with the victim's requests, even those to actors that the attacker may not access.
  */
 export function scopeNumberedKey(target: string, key: IdempotencyKey): IdempotencyKey {
-  return key.number === 0 && key.ackedBelow === 0 ? key : { ...key, clientId: `${target}\n${key.clientId}` };
+  return isPlainKey(key) ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
 /**

@@ -7,6 +7,7 @@ import { ActorTypes } from '../actors/actor-types.ts';
 import { HttpError } from '../actors/errors.ts';
 import type { Replacement } from '../actors/persistence.ts';
 import type { Issue } from '../actors/schemas.ts';
+import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import { createLogger, type Logger } from '../host/log.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
@@ -49,7 +50,10 @@ type MachineOf<A extends Machines, T extends keyof A> = Extract<
 >;
 
 export type CallOptions = {
-  /** Makes retries safe. Calls with the same key within an hour are applied only once, and return the same result. */
+  /**
+   * Makes retries safe. Calls with the same key for the same actor are applied only once, and return the same result. The
+   * actor remembers the key for a day, or for `meta.idempotencyRetention`. A refused call does not use the key up.
+   */
   readonly idempotencyKey?: string;
   /**
    * Applies the call only if the actor's latest snapshot has this `index`. Otherwise the call fails with status 412.
@@ -231,8 +235,11 @@ function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<E
 async function call(
   service: ActorService,
   given: ActorCall,
-  { idempotencyKey, ifIndex }: CallOptions = {},
+  options: CallOptions = {},
 ): Promise<ActorSnapshot> {
+  const known = ['idempotencyKey', 'ifIndex', ...(given.type === 'create' ? ['input'] : [])];
+  checkOptionNames(given.type === 'remove' ? 'delete' : given.type, options, known);
+  const { idempotencyKey, ifIndex } = options;
   try {
     const { body } = await callActor(
       { actors: service, ask: null, openCursors: null, isRich: true, headers: null },

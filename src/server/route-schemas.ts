@@ -72,7 +72,8 @@ export const QUERIES = {
 } as const satisfies { readonly [route: string]: readonly Parameter[] };
 
 export const HEADERS = {
-  'Idempotency-Key': 'The change is applied once, however often it arrives within an hour',
+  'Idempotency-Key':
+    'The change is applied once, however often it arrives within a day or `meta.idempotencyRetention`. A refusal leaves the key unused',
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
   'Actorum-Index': 'Any node that has applied this index may answer',

@@ -1,10 +1,9 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
-import type { Json } from '../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { RegisterItem } from '../register-type.ts';
 import { ACTOR_PREFIXES, ACTORS, type ActorTables, toBackupRecords } from './actor-tables.ts';
-import { REQUESTS } from './idempotency.ts';
+import { createRecordEncoder, EXPIRY, loadClientRecord, REQUESTS } from './idempotency.ts';
 import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { OUTBOX } from './outbox-tables.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
@@ -13,7 +12,7 @@ import type { FrozenItems, StateItems } from './state-items.ts';
 
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
 /** The key prefixes of all state items that restoring a backup writes. */
-const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS];
+const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS, EXPIRY];
 /** A backup page ends as soon as it reaches either this many records or this many characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** The maximum number of items per key prefix that one `abort` operation scans. Later operations do the rest. */
@@ -21,13 +20,14 @@ export const ABORTED_ITEMS = 1000;
 
 /** Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. */
 export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
+  const encodeClient = createRecordEncoder(items);
   for (const prefix of PREFIXES) {
     for (let after: string | null = null, isLast = false; !isLast; ) {
       const page: string[] = [];
       let characters = 0;
       isLast = true;
       for (const item of items.scan(prefix, after)) {
-        const records = toRecords(item, items);
+        const records = prefix === REQUESTS ? [encodeClient(...item)] : toRecords(item, items);
         // This prefix belongs to an index, which is not part of a backup.
         if (records === null) break;
         for (const record of records) {
@@ -45,10 +45,6 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
 }
 
 function toRecords([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
-  if (name.startsWith(REQUESTS)) {
-    const [, floor, results] = item as readonly [number, number, readonly Json[]];
-    return [{ requests: name.slice(REQUESTS.length), floor, results }];
-  }
   if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return toBackupRecords(name, item, items);
   const [index, value] = item as RegisterItem;
   return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
@@ -119,7 +115,8 @@ export function applyRestore(
   else if ((op.action === 'load' ? op.part : op.parts) !== status.parts)
     return refused(`the cluster has ${status.parts} parts of this restore`);
   else if (op.action === 'load') {
-    for (const record of op.records) load(items, tables, record as BackupRecord, revision);
+    for (const [position, record] of op.records.entries())
+      load(items, tables, record as BackupRecord, revision, position);
     status = { ...status, parts: status.parts + 1 };
   } else {
     const floor = Math.max(op.floor, revision);
@@ -129,12 +126,15 @@ export function applyRestore(
   return DONE;
 }
 
-function load(items: StateItems, tables: ActorTables, record: BackupRecord, revision: number): void {
+function load(
+  items: StateItems,
+  tables: ActorTables,
+  record: BackupRecord,
+  revision: number,
+  position: number,
+): void {
   if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
-  // Idempotency records expire an hour after their revision. Restored ones get the current revision, so that they are
-  // kept for a full hour after the restore.
-  else if ('requests' in record)
-    items.set(REQUESTS + record.requests, [revision, record.floor, record.results]);
+  else if ('requests' in record) loadClientRecord(items, record, revision, position);
   else tables.load(record);
 }
 
@@ -152,7 +152,7 @@ function removeSome(items: StateItems, { after, began }: RestoreStatus): string 
     );
     // Keep the idempotency records that the cluster had before the restore began.
     for (const [name, [revision]] of page)
-      if (prefix !== REQUESTS || revision >= began) items.set(name, undefined);
+      if ((prefix !== REQUESTS && prefix !== EXPIRY) || revision >= began) items.set(name, undefined);
     if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;
   }
   return null;

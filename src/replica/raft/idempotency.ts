@@ -1,5 +1,6 @@
+import type { BackupRecord } from '../../../machines/backup.ts';
 import type { Json } from '../../../machines/json.ts';
-import { ERROR, type IdempotencyKey, type Outcome } from '../../../machines/operations.ts';
+import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../machines/operations.ts';
 import {
   buildReusedKeyError,
   decodeResult,
@@ -11,12 +12,13 @@ import {
   MAX_RESULTS,
   OVERFLOWED,
   overflowName,
+  RETENTION_MS,
   type StoredResult,
   trimOutcome,
 } from '../../protocol/idempotency.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import type { StateItems } from './state-items.ts';
+import type { FrozenItems, StateItems } from './state-items.ts';
 
 /** The idempotency records of one client. */
 type Client = {
@@ -26,31 +28,29 @@ type Client = {
   ackedBelow: number;
   /** Maps request numbers to results. The results are kept encoded, because a checkpoint rewrites all of them. */
   readonly results: TransientMap<number, EncodedResult>;
+  /** The records are deleted when the expiry clock has passed this minute. */
+  lastMinute: number;
   /** True if this client has not been written to the replicated state yet. */
   readonly isNew: boolean;
 };
-type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults];
+type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults, lastMinute: number];
+type ClientRecord = Extract<BackupRecord, { requests: string }>;
 
 /** The replicated clock used to expire idempotency records. The leader advances it once a minute through the log. */
-type Clock = {
-  readonly minute: number;
-  /** The log index at the end of each recent minute, oldest first. */
-  readonly indexes: readonly number[];
-  /**
-   * The cursor of the sweep that deletes expired records: the last client id checked, '' when the sweep has just
-   * started, or null if no sweep is running.
-   */
-  readonly sweepAfter: string | null;
-};
-type ClockItem = readonly [index: number, clock: readonly [number, readonly number[], string | null]];
+type ClockItem = readonly [index: number, minute: number];
+type ExpiryItem = readonly [index: number, clientId: string];
 
 /** The key prefix under which each client's idempotency records are stored. */
 export const REQUESTS = 'once/';
+/**
+ * The key prefix of the expiry index, which has one entry for each client: `expiry/MINUTE/ID`. A sweep reads only the
+ * entries that are due. The entry of a client that was active meanwhile then moves to its new last minute.
+ */
+export const EXPIRY = 'expiry/';
+const MINUTE_DIGITS = 9;
 const CLOCK = 'minutes';
-/** Records are kept for at least `KEPT_MINUTES`. A sweep that deletes older ones starts every `SWEEP_MINUTES`. */
-const KEPT_MINUTES = 60;
-const SWEEP_MINUTES = 10;
-/** The maximum number of clients that one `forget` log entry checks for expiry. Later entries check the rest. */
+const MINUTE_MS = 60_000;
+/** The maximum number of clients that one `forget` log entry deletes. Later entries delete the rest. */
 export const SWEPT_CLIENTS = 500;
 
 /**
@@ -72,12 +72,13 @@ export class IdempotencyRecords {
 
   /** The current minute of the expiry clock, and whether a sweep of expired records is in progress. */
   get clock(): { readonly minute: number; readonly isSweeping: boolean } {
-    const { minute, sweepAfter } = this.#readClock();
-    return { minute, isSweeping: sweepAfter !== null };
+    const minute = readMinute(this.#items);
+    return { minute, isSweeping: this.#listDue(minute, 1).length > 0 };
   }
 
   /**
-   * Applies a new request, or returns the stored result if the request is a retry.
+   * Applies a new request, or returns the stored result if the request is a retry. A refusal leaves a plain key unused.
+   * `Origins` keeps the forwarded copies of that request from being applied.
    * @param request the request as JSON, without its idempotency key. Reusing a key for a different request is an error.
    */
   apply(
@@ -90,7 +91,8 @@ export class IdempotencyRecords {
     const stored = this.find(key);
     if (stored === null) {
       const outcome = apply();
-      this.record(key, requestHash, index, outcome);
+      if (!isPlainKey(key)) this.record(key, requestHash, index, outcome);
+      else if (outcome.type !== 'error') this.record(key, requestHash, index, outcome, RETENTION_MS.plain);
       return { index, outcome };
     }
     if (stored === 'expired')
@@ -116,18 +118,32 @@ export class IdempotencyRecords {
   }
 
   /** Stores the result of a request, and deletes the results that its client has acknowledged. */
-  record(key: IdempotencyKey, requestHash: number, index: number, outcome: Outcome): void {
+  record(
+    key: IdempotencyKey,
+    requestHash: number,
+    index: number,
+    outcome: Outcome,
+    retentionMs: number = RETENTION_MS.internal,
+  ): void {
     const { clientId, number, ackedBelow } = key;
     const client = this.#readClient(clientId);
     const { results } = client;
     client.index = index;
+    client.lastMinute = computeLastMinute(this.#items, retentionMs);
+    if (client.isNew && !this.#changed.has(clientId))
+      this.#items.add(expiryName(client.lastMinute, String(index)), [index, clientId] satisfies ExpiryItem);
     const result = encodeResult({ index, outcome: trimOutcome(outcome, results.size), hash: requestHash });
     if (fitsInline(outcome, results.size)) results.set(number, result);
     else {
       results.set(number, encodeResult({ index, outcome: OVERFLOWED, hash: requestHash }));
       const name = overflowName(clientId, number);
       const isNew = this.#items.get(REQUESTS + name) === undefined;
-      this.#writeClient(name, { index, ackedBelow: 0, results: new TransientMap([[number, result]]), isNew });
+      this.#writeClient(name, {
+        ...client,
+        ackedBelow: 0,
+        results: new TransientMap([[number, result]]),
+        isNew,
+      });
     }
     const drop = (earlier: number) => {
       if (isOverflowed(results.get(earlier) as EncodedResult))
@@ -147,25 +163,27 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Advances the expiry clock by one minute if `nextMinute` directly follows the current minute, and deletes the next
-   * batch of expired records. The leader measures each minute with a timer instead of reading the wall clock, so a
-   * wrong wall clock or a restart cannot expire a record early.
+   * Advances the expiry clock to `nextMinute`, unless it is there already, and deletes the next batch of expired
+   * records. The leader measures each minute with a timer instead of reading the wall clock, so a wrong wall clock or a
+   * restart cannot expire a record early.
    */
   forget(nextMinute: number, index: number): void {
-    let { minute, indexes, sweepAfter } = this.#readClock();
-    if (nextMinute === minute + 1) {
-      minute = nextMinute;
-      indexes = [...indexes.slice(-KEPT_MINUTES), index];
-      if (indexes.length > KEPT_MINUTES && minute % SWEEP_MINUTES === 1) sweepAfter ??= '';
+    const items = this.#items;
+    const minute = Math.max(nextMinute, readMinute(items));
+    items.set(CLOCK, [index, minute] satisfies ClockItem);
+    this.flush();
+    for (const [name, entry] of this.#listDue(minute, SWEPT_CLIENTS)) {
+      const [, clientId] = entry;
+      const [, , results = [], lastMinute = 0] = items.get<ClientItem>(REQUESTS + clientId) ?? [];
+      items.set(name, undefined);
+      if (lastMinute >= minute) {
+        items.set(expiryName(lastMinute, name.slice(name.lastIndexOf('/') + 1)), entry);
+        continue;
+      }
+      items.set(REQUESTS + clientId, undefined);
+      for (const [number, result] of results)
+        if (isOverflowed(result)) items.set(REQUESTS + overflowName(clientId, number), undefined);
     }
-    if (sweepAfter !== null) {
-      this.flush();
-      const page = this.#items.page<ClientItem>(REQUESTS, sweepAfter || null, SWEPT_CLIENTS);
-      for (const [name, [lastUsed]] of page)
-        if (lastUsed < (indexes[0] as number)) this.#items.set(name, undefined);
-      sweepAfter = page[SWEPT_CLIENTS - 1]?.[0].slice(REQUESTS.length) ?? null;
-    }
-    this.#items.set(CLOCK, [index, [minute, indexes, sweepAfter]] satisfies ClockItem);
   }
 
   /** Writes the buffered client records to the replicated state. */
@@ -178,20 +196,57 @@ export class IdempotencyRecords {
     const changed = this.#changed.get(clientId);
     if (changed !== undefined) return changed;
     const item = this.#items.get<ClientItem>(REQUESTS + clientId);
-    if (item === undefined) return { index: 0, ackedBelow: 0, results: new TransientMap(), isNew: true };
-    const [index, ackedBelow, results] = item;
-    return { index, ackedBelow, results: new TransientMap(results), isNew: false };
+    if (item === undefined)
+      return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
+    const [index, ackedBelow, results, lastMinute] = item;
+    return { index, ackedBelow, results: new TransientMap(results), lastMinute, isNew: false };
   }
 
-  #writeClient(clientId: string, { index, ackedBelow, results, isNew }: Client): void {
-    const item: ClientItem = [index, ackedBelow, [...results.entries()]];
+  #writeClient(clientId: string, { index, ackedBelow, results, lastMinute, isNew }: Client): void {
+    const item: ClientItem = [index, ackedBelow, [...results.entries()], lastMinute];
     this.#items[isNew ? 'add' : 'set'](REQUESTS + clientId, item as unknown as Json);
   }
 
-  #readClock(): Clock {
-    const item = this.#items.get<ClockItem>(CLOCK);
-    if (item === undefined) return { minute: 0, indexes: [], sweepAfter: null };
-    const [, [minute, indexes, sweepAfter]] = item;
-    return { minute, indexes, sweepAfter };
+  #listDue(minute: number, limit: number): readonly (readonly [name: string, entry: ExpiryItem])[] {
+    const end = expiryName(minute, '');
+    return this.#items.page<ExpiryItem>(EXPIRY, null, limit).filter(([name]) => name < end);
   }
+}
+
+/** Returns a function that converts the item of a client to a backup record. */
+export function createRecordEncoder(items: FrozenItems): (name: string, item: Json) => ClientRecord {
+  const [[, clock] = []] = items.scan(CLOCK);
+  const [, minute = 0] = (clock ?? []) as Partial<ClockItem>;
+  return (name, item) => {
+    const [, floor, results, lastMinute] = item as readonly [number, number, readonly Json[], number];
+    const retentionMs = Math.max(0, lastMinute - minute) * MINUTE_MS;
+    return { requests: name.slice(REQUESTS.length), floor, results, retentionMs };
+  };
+}
+
+/**
+ * Stores the backup record of a client.
+ * @param position differs for all records that are loaded at this index
+ */
+export function loadClientRecord(
+  items: StateItems,
+  { requests: clientId, floor, results, retentionMs = RETENTION_MS.internal }: ClientRecord,
+  index: number,
+  position: number,
+): void {
+  const lastMinute = computeLastMinute(items, retentionMs);
+  items.set(REQUESTS + clientId, [index, floor, results, lastMinute]);
+  items.set(expiryName(lastMinute, `${index}.${position}`), [index, clientId] satisfies ExpiryItem);
+}
+
+function readMinute(items: StateItems): number {
+  return items.get<ClockItem>(CLOCK)?.[1] ?? 0;
+}
+
+function computeLastMinute(items: StateItems, retentionMs: number): number {
+  return readMinute(items) + Math.ceil(Math.min(retentionMs, RETENTION_MS.most) / MINUTE_MS);
+}
+
+function expiryName(minute: number, id: string): string {
+  return `${EXPIRY}${String(minute).padStart(MINUTE_DIGITS, '0')}/${id}`;
 }

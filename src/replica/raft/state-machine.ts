@@ -287,7 +287,13 @@ export class ReplicatedState {
     const index = this.revision;
     this.tables.apply(change, index);
     if (request !== undefined)
-      this.idempotency.record(request.idempotencyKey, request.hash, index, outcomeOf(change));
+      this.idempotency.record(
+        request.idempotencyKey,
+        request.hash,
+        index,
+        outcomeOf(change),
+        request.retentionMs,
+      );
     if (cause !== undefined) this.items.add(STEP_LOG + index, [index, JSON.stringify([index, op])]);
     this.actors?.onCommit(change, index, term);
   }

@@ -117,13 +117,19 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
       place,
     }),
   );
-  yield* all<{ series: string; floor: number; results: [number, number, string, number][] }>(
+  yield* all<{
+    series: string;
+    floor: number;
+    retention_ms: number;
+    results: [number, number, string, number][];
+  }>(
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
        coalesce(json_agg(json_build_array(number, index, outcome, hash) order by number)
-         filter (where number >= 0), '[]') as results
+         filter (where number >= 0), '[]') as results,
+       greatest(0, ceil(1000 * extract(epoch from max(expires_at) - now()))) as retention_ms
      from $schema.requests group by key`,
     [],
-    ({ series, floor, results }) =>
+    ({ series, floor, results, retention_ms: retentionMs }) =>
       encodeClientRecords(
         fromText(series),
         floor,
@@ -133,6 +139,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
           outcome: decodeOutcome(outcome),
           hash,
         })),
+        retentionMs,
       ),
   );
 }

@@ -4,11 +4,11 @@ import {
   type ActorOperation,
   decodeIdempotencyKey,
   ERROR,
-  encodeIdempotencyKey,
   type IdempotencyKey,
   type Outcome,
 } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
+import type { Owner } from '../../actors/owner.ts';
 import type { Reply } from '../../actors/owner-idempotency.ts';
 import { START_SHARE } from '../../actors/ports.ts';
 import { nameOf } from '../../actors/record.ts';
@@ -28,6 +28,7 @@ type Message =
       readonly number: number;
       readonly op: ActorOperation;
       readonly startWithinMs: number;
+      readonly forwardKey: IdempotencyKey;
     }
   | { readonly type: 'answer'; readonly number: number; readonly outcome: Outcome; readonly index: number }
   /** The reply to a forwarded request when the receiving worker does not own the actor. That attempt had no effect. */
@@ -42,7 +43,9 @@ type Message =
 type Call = {
   readonly number: number;
   readonly name: string;
-  op: ActorOperation;
+  readonly op: ActorOperation;
+  /** The idempotency key that all copies of the request share. Null until it is forwarded. */
+  forwardKey: IdempotencyKey | null;
   readonly endMs: number;
   readonly resolve: (answer: Answer) => void;
   /** The worker process that the request was last sent to, or null while the actor has no reachable owner. */
@@ -114,7 +117,17 @@ export class Router {
         nameOf(op.actor, op.id),
         monotonicMs() + REQUEST_MS,
       ];
-      const call: Call = { number, name, op, endMs, resolve, at: null, sentMs: 0, copies: 0 };
+      const call: Call = {
+        number,
+        name,
+        op,
+        forwardKey: null,
+        endMs,
+        resolve,
+        at: null,
+        sentMs: 0,
+        copies: 0,
+      };
       this.#calls.set(number, call);
       this.#dispatch(call);
     });
@@ -146,23 +159,22 @@ export class Router {
       call.at = this.#own;
       call.copies += 1;
       const reply: Reply = (outcome, index) => this.#end(number, outcome, index);
-      return owner.request(op, scopeKey(op, name), reply, wallMs() + startWithinMs);
+      return submit(owner, op, call.forwardKey, reply, startWithinMs);
     }
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
     if (call.at === null) return;
-    // If the request has no idempotency key, generate one so that resending is safe. Client-supplied keys cannot
-    // contain a newline, so the generated key cannot collide with them.
-    if (op.once === undefined) {
-      const key = { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
-      call.op = { ...op, once: encodeIdempotencyKey(key) };
-    }
+    // Client-supplied keys cannot contain a newline, so this key cannot collide with them.
+    call.forwardKey ??= { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
     call.sentMs = monotonicMs();
     call.copies += 1;
-    this.#send(call.at, { type: 'request', number, op: call.op, startWithinMs });
+    this.#send(call.at, { type: 'request', number, op, startWithinMs, forwardKey: call.forwardKey });
   }
 
-  #serve(from: string, { number, op, startWithinMs }: Extract<Message, { type: 'request' }>): void {
+  #serve(
+    from: string,
+    { number, op, startWithinMs, forwardKey }: Extract<Message, { type: 'request' }>,
+  ): void {
     const name = nameOf(op.actor, op.id);
     const { owner } = this.#worker;
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
@@ -172,7 +184,7 @@ export class Router {
       this.#served.delete(request);
       this.#send(from, { type: 'answer', number, outcome, index });
     };
-    owner.request(op, scopeKey(op, name), reply, wallMs() + startWithinMs);
+    submit(owner, op, forwardKey, reply, startWithinMs);
   }
 
   #onAnswer({ number, outcome, index }: Extract<Message, { type: 'answer' }>): void {
@@ -236,7 +248,8 @@ export class Router {
       if (call.at !== this.#own) continue;
       call.at = null;
       if (!inDoubt.has(call.name)) call.copies -= 1;
-      else if (call.op.once === undefined) this.#giveUp(call, 'the database has not confirmed the commit');
+      else if (call.op.once === undefined && call.forwardKey === null)
+        this.#giveUp(call, 'the database has not confirmed the commit');
     }
   }
 
@@ -307,6 +320,13 @@ export class Router {
   }
 }
 
-function scopeKey({ once }: ActorOperation, name: string): IdempotencyKey | null {
-  return once === undefined ? null : scopeToTarget(decodeIdempotencyKey(once), name);
+function submit(
+  owner: Owner,
+  op: ActorOperation,
+  forwardKey: IdempotencyKey | null,
+  reply: Reply,
+  startWithinMs: number,
+): void {
+  const key = op.once && scopeToTarget(decodeIdempotencyKey(op.once), nameOf(op.actor, op.id));
+  owner.request(op, key ?? forwardKey, reply, wallMs() + startWithinMs, forwardKey);
 }

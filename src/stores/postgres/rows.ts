@@ -12,7 +12,12 @@ import {
 import { decodeRow, decodeStep } from '../../../machines/durable/encoding.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import { DELETED_VIEW } from '../../actors/record.ts';
-import { decodeClientRecord, type StoredResult, trimOutcome } from '../../protocol/idempotency.ts';
+import {
+  decodeClientRecord,
+  RETENTION_MS,
+  type StoredResult,
+  trimOutcome,
+} from '../../protocol/idempotency.ts';
 import { groupKey, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
@@ -169,7 +174,8 @@ export class Writes {
     if (request !== undefined) {
       const { clientId, number } = request.idempotencyKey;
       const outcome = trimOutcome(outcomeOf(change), 0);
-      this.#remember(clientId, number, { index, outcome, hash: request.hash });
+      const { hash, retentionMs = RETENTION_MS.internal } = request;
+      this.#remember(clientId, number, { index, outcome, hash }, retentionMs);
     }
     if (row === undefined || (row === null && before === null)) return before;
     const after =
@@ -202,8 +208,9 @@ export class Writes {
     else if ('message' in record) this.#send(record.message, record.index, record.place);
     else {
       const { clientId, ackedBelow, results } = decodeClientRecord(record);
-      for (const result of results) this.#remember(clientId, result.number, result);
-      if (ackedBelow > 0) this.#request(clientId, -1, ackedBelow, 0, '');
+      const retentionMs = Math.min(record.retentionMs ?? RETENTION_MS.internal, RETENTION_MS.most);
+      for (const result of results) this.#remember(clientId, result.number, result, retentionMs);
+      if (ackedBelow > 0) this.#request(clientId, -1, ackedBelow, 0, '', retentionMs);
     }
   }
 
@@ -311,13 +318,25 @@ export class Writes {
     );
   }
 
-  #remember(clientId: string, number: number, { index, outcome, hash }: StoredResult): void {
-    this.#request(clientId, number, index, hash, encodeOutcome(outcome));
+  #remember(
+    clientId: string,
+    number: number,
+    { index, outcome, hash }: StoredResult,
+    retentionMs: number,
+  ): void {
+    this.#request(clientId, number, index, hash, encodeOutcome(outcome), retentionMs);
   }
 
-  #request(clientId: string, number: number, index: number, hash: number, outcome: string): void {
+  #request(
+    clientId: string,
+    number: number,
+    index: number,
+    hash: number,
+    outcome: string,
+    retentionMs: number,
+  ): void {
     const { key, series } = encodeClientId(clientId);
-    this.#requests.push(key, series, number, index, hash, outcome);
+    this.#requests.push(key, series, number, index, hash, outcome, retentionMs);
   }
 
   #send({ isUndelivered, ...message }: OutboxMessage, index: number, position: number): void {

@@ -170,13 +170,13 @@ create table requests (
   number bigint,
   index bigint not null,
   hash bigint not null,
-  time timestamptz not null default now(),
+  expires_at timestamptz not null,
   key text collate "C",
   series text,
   outcome text not null,
   primary key (key, number)
 );
-create index on requests (time);
+create index on requests (expires_at);
 
 -- Messages between actors. The receiver's owner marks each message that it has counted with its epoch. characters is
 -- the length of the event. A dead letter is_undelivered.
@@ -399,8 +399,8 @@ begin
   end if;
   if new_requests is not null then
     fields := ${split('new_requests')};
-    insert into requests (key, series, number, index, hash, outcome)
-    ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?")} on conflict do nothing;
+    insert into requests (key, series, number, index, hash, outcome, expires_at)
+    ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?, now() + ?::bigint * interval '1 ms'")} on conflict do nothing;
   end if;
   if kept is not null then
     fields := ${split('kept')};
@@ -570,13 +570,14 @@ declare
   expired int;
   cancelled tid[];
 begin
-  insert into requests select -1, f.floor, 0, now(), f.key, f.series, '' from unnest(floor_keys, floor_series, floors) f (key, series, floor)
-    order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), time = now();
+  insert into requests select -1, f.floor, 0, now() + interval '1 hour', f.key, f.series, ''
+    from unnest(floor_keys, floor_series, floors) f (key, series, floor)
+    order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), expires_at = excluded.expires_at;
   for place in 1 .. cardinality(floor_keys) loop
     delete from requests where key = floor_keys[place] and number between 0 and floors[place] - 1;
   end loop;
   delete from requests where ctid = any(array(
-    select ctid from requests where time < now() - interval '1 hour' order by time limit most for update skip locked));
+    select ctid from requests where expires_at < now() order by expires_at limit most for update skip locked));
   get diagnostics expired = row_count;
   -- Only one worker at a time runs the rest, so that two cannot deadlock.
   if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return expired = most; end if;

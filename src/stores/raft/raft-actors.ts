@@ -257,7 +257,10 @@ export class RaftActors implements ActorHooks {
       const reply = requests.admit(request, (outcome, index) =>
         this.#results.push({ origin, number, index, outcome }),
       );
-      if (reply !== null) owner.request(op, buildIdempotencyKey(request), reply, startByMs);
+      if (reply === null) continue;
+      const forwardKey = buildForwardKey(request);
+      const key = op.once && scopeToTarget(decodeIdempotencyKey(op.once), nameOf(op.actor, op.id));
+      owner.request(op, key ?? forwardKey, reply, startByMs, forwardKey);
     }
   }
 
@@ -338,13 +341,9 @@ function buildEntry(change: ActorChange, term: number): Entry {
 }
 
 /**
- * Returns the idempotency key for a request. Nodes resend requests after a lost message or a leader change, so if the
- * client supplied no key, one is derived from the originating node. Derived keys contain a newline, so they cannot
- * collide with client-supplied keys.
+ * Returns the idempotency key that all copies of a request share. Nodes resend requests after a lost message or a
+ * leader change. These keys contain a newline, so they cannot collide with client-supplied keys.
  */
-function buildIdempotencyKey({ origin, number, op }: OwnerRequest): IdempotencyKey {
-  const { once } = op;
-  if (once === undefined)
-    return { clientId: `${origin.node}\n${origin.incarnation}`, number, ackedBelow: origin.floor };
-  return scopeToTarget(decodeIdempotencyKey(once), nameOf(op.actor, op.id));
+function buildForwardKey({ origin, number }: OwnerRequest): IdempotencyKey {
+  return { clientId: `${origin.node}\n${origin.incarnation}`, number, ackedBelow: origin.floor };
 }

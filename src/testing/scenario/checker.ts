@@ -10,7 +10,12 @@ import { Finding, Replay, type Version } from './replay.ts';
 import type { Scenario } from './scenario.ts';
 
 /** The value of a `send` in the history. All attempts to send an event have the same name. */
-export type Sent = { readonly name: string; readonly event: Json };
+export type Sent = {
+  readonly name: string;
+  readonly event: Json;
+  /** Its idempotency key is a plain one, so an attempt may be applied after another one was refused. */
+  readonly isPlain?: boolean;
+};
 /** The value of a `watch`: the snapshots that a subscriber got, which are all of those after `after`, up to `through`. */
 export type Watched = {
   readonly after: number;
@@ -42,8 +47,9 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
   const replay = new Replay(scenario);
   try {
     for (const { entries } of pages) for (const entry of entries) replay.apply(decodeStepLogEntry(entry));
-    const asked = all.filter(({ f }) => f === 'send' || f === 'read');
+    const asked = all.filter((one) => (one.f === 'send' || one.f === 'read') && !isPlainRefusal(one));
     checkOrder(replay, asked);
+    checkPlainRefusals(all);
     for (const operation of asked) checkAnswer(replay, operation);
     for (const operation of all) if (operation.f === 'watch') checkWatch(replay, operation, last.through);
     replay.end(Math.min(...pages.map(({ nowMs }) => nowMs)));
@@ -83,6 +89,25 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
 }
 
 const nameOf = ({ invocation }: Operation) => (invocation.value as Sent).name;
+
+/** Such an attempt has failed for certain, and has no record under its name. */
+function isPlainRefusal({ f, invocation, completion }: Operation): boolean {
+  return f === 'send' && (invocation.value as Sent).isPlain === true && completion?.value === 'refused';
+}
+
+/** Once a client knows that an event was applied, its repetitions get that answer. */
+function checkPlainRefusals(all: readonly Operation[]): void {
+  const answered = new Map<string, number>();
+  for (const operation of all) {
+    if (operation.f !== 'send' || operation.outcome !== 'ok') continue;
+    const end = answered.get(nameOf(operation)) ?? Number.POSITIVE_INFINITY;
+    if (!isPlainRefusal(operation)) answered.set(nameOf(operation), Math.min(end, endOf(operation)));
+    else if (end < operation.invocation.index) {
+      const text = `${formatOperation(operation)} was refused, although it had been applied`;
+      throw new Finding('not-linearizable', String(operation.key), text);
+    }
+  }
+}
 
 /** An operation in words. */
 function formatOperation(operation: Operation): string {

@@ -1,6 +1,6 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
-import type { IdempotencyKey, JsonEvent } from '../../../machines/operations.ts';
+import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../machines/operations.ts';
 import { knowsEvent, listStates } from '../../actors/actor-types.ts';
 import {
   explainEvent,
@@ -125,7 +125,7 @@ export class Replay {
 
   /** @throws Finding */
   apply({ index, change }: StepLogEntry): void {
-    const { name: actor, row, emitted, request, sent = [], taken = [], kept = [], timeMs } = change;
+    const { name: actor, row, emitted, sent = [], taken = [], kept = [], timeMs } = change;
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];
     const before = known?.row ?? null;
@@ -134,23 +134,15 @@ export class Replay {
       throw new Finding('wrong-state', actor, text);
     }
     this.#checkCause(actor, index, cause, before);
+    if (cause.type === 'timer' && emitted !== undefined && timeMs < (before?.dueMs ?? 0))
+      throw new Finding('early-timer', actor, `a timer of ${actor} fired before its time, at index ${index}`);
     if (before !== null && row != null) checkMeaning(actor, index, cause, before, row);
     if (cause.type === 'attempt') {
       this.#attemptMs.set(actor, timeMs);
       this.#anyAttemptMs = timeMs;
     }
     // The owner also counts the attempts of steps in idempotency records.
-    if (request !== undefined && cause.type !== 'attempt' && cause.type !== 'suspend') {
-      const first = this.requests.get(formatKey(request.idempotencyKey));
-      if (first !== undefined)
-        throw new Finding(
-          'applied-twice',
-          actor,
-          `${actor} got the same request at index ${first.index} and at index ${index}`,
-        );
-      this.requests.set(formatKey(request.idempotencyKey), { index, actor });
-      this.counts[row === undefined ? 'refused' : 'events'] += 1;
-    }
+    if (cause.type !== 'attempt' && cause.type !== 'suspend') this.#checkRequest(change, index);
     for (const id of taken) this.#take(id, index, before !== null && emitted === undefined);
     this.counts.kept += kept.length;
     for (const id of kept) {
@@ -237,6 +229,23 @@ export class Replay {
       `The ${steps.length > STORY_LINES ? `last ${STORY_LINES} ` : ''}events that led there:`,
       ...lines,
     ].join('\n');
+  }
+
+  /** A request has at most one record. A refusal leaves a plain key unused, and is recorded under the key of its node. */
+  #checkRequest({ name: actor, request, row }: StepLogEntry['change'], index: number): void {
+    if (request === undefined) return;
+    const { idempotencyKey } = request;
+    this.counts[row === undefined ? 'refused' : 'events'] += 1;
+    if (row === undefined && isPlainKey(idempotencyKey))
+      throw new Finding('lost-event', actor, `a refusal of ${actor} used up a plain key at index ${index}`);
+    const isNodesKey = idempotencyKey.clientId.includes('\n');
+    if (row === undefined && isNodesKey) return;
+    const first = this.requests.get(formatKey(idempotencyKey));
+    if (first !== undefined) {
+      const text = `${actor} got the same request at index ${first.index} and at index ${index}`;
+      throw new Finding('applied-twice', actor, text);
+    }
+    this.requests.set(formatKey(idempotencyKey), { index, actor });
   }
 
   /** A message may leave the outbox only with a step of its receiver, which the history shows. */

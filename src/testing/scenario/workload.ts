@@ -4,6 +4,7 @@ import { listEventTypes } from '../../actors/actor-types.ts';
 import { splitName } from '../../actors/record.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import { plainText } from '../../actors/values.ts';
+import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { errorOutcome } from '../workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../workloads/replies.ts';
 import {
@@ -62,6 +63,8 @@ const AIMS = 0.85;
 /** The chances that a client sends an event again: without an answer, and with one. */
 const RETRIES = 0.85;
 const REPEATS = 0.05;
+/** One of so many events has a plain idempotency key, as a webhook has. The others have numbered ones. */
+const PLAIN_EVERY = 3;
 
 /** Clients that name each event and repeat it at any node, as `actorum/client` does. */
 class ActorClients implements Clients {
@@ -101,9 +104,13 @@ class ActorClients implements Clients {
     const { to: key, event } = prng.pick(taken.length > 0 && prng.chance(AIMS) ? taken : events);
     const [actor, id] = splitName(key);
     this.#eventCount += 1;
-    const idempotencyKey = { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
+    const isPlain = this.#eventCount % PLAIN_EVERY === 0;
+    const idempotencyKey = isPlain
+      ? { clientId: `k${this.#eventCount}`, number: 0, ackedBelow: 0 }
+      : { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
     const once = encodeIdempotencyKey(idempotencyKey);
-    const value: Sent = { event: JSON.parse(plainText(event)), name: formatKey(idempotencyKey) };
+    const name = formatKey(scopeToTarget(idempotencyKey, key));
+    const value: Sent = { event: JSON.parse(plainText(event)), name, isPlain };
     const request =
       event === CREATE
         ? { type: 'create', actor, id, once }

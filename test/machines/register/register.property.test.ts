@@ -83,6 +83,7 @@ class Reference {
       return earlier.request === request ? earlier.result : `${index} error ${ERROR.abort}`;
     if (once.number < series.floor) return `${index} error ${ERROR.abort}`;
     const result = this.#change(op, index);
+    if (once.number === 0 && once.floor === 0 && result.includes('error')) return result;
     this.#series.set(once.series, series);
     series.index = index;
     series.named.set(once.number, { index, result, request });

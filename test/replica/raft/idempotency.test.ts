@@ -1,27 +1,39 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
 import { IdempotencyRecords, REQUESTS, SWEPT_CLIENTS } from '../../../src/replica/raft/idempotency.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 
-it('a record lasts at least 60 minutes of the replicated clock, and is gone after 71', () => {
+it('each record lasts for its own retention, and then leaves nothing behind', () => {
   const items = new StateItems();
   const records = new IdempotencyRecords(items);
-  const each = SWEPT_CLIENTS / 4;
+  const long = { type: 'error', code: 14, text: 'x'.repeat(200_000) } as const;
   let index = 0;
-  for (let minute = 1; minute <= 90; minute += 1) {
-    for (let i = 0; i < each; i += 1)
-      records.record(once(`${i} ${minute}`), 0, ++index, { type: 'write_ok' });
+  const advance = (minute: number) => {
     // A second leader may send the same minute.
     do records.forget(minute, ++index);
     while (records.clock.isSweeping || index % 2 === 0);
-    const has = (age: number) => records.find(once(`7 ${minute - age}`)) !== null;
-    expect([records.clock.minute, has(Math.min(59, minute - 1)), has(71)]).toEqual([minute, true, false]);
+  };
+  for (let i = 0; i <= SWEPT_CLIENTS; i += 1)
+    records.record(once(`hour ${i}`), 0, ++index, { type: 'write_ok' });
+  records.record(once('days'), 0, ++index, long, 3 * 24 * 3_600_000);
+  records.apply(once('put'), '{}', ++index, () => ({ type: 'write_ok' }));
+  const busy = (number: number) => ({ clientId: 'busy-', number, ackedBelow: 1 });
+  records.record(busy(1), 0, ++index, { type: 'write_ok' });
+  advance(50);
+  records.record(busy(2), 0, ++index, { type: 'write_ok' });
+  const keys = [once(`hour ${SWEPT_CLIENTS}`), busy(1), once('put'), once('days')];
+  for (const [position, lastMinute] of [60, 110, 1440, 4320].entries()) {
+    const kept = () => keys.filter((key) => records.find(key) !== null);
+    advance(lastMinute);
+    expect(kept()).toEqual(keys.slice(position));
+    advance(lastMinute + 1);
+    expect(kept()).toEqual(keys.slice(position + 1));
   }
-  records.flush();
-  expect([...items.scan(REQUESTS)].length).toBeLessThanOrEqual(71 * each);
+  expect(Array.from(items.scan(''), ([name]) => name)).toEqual(['minutes']);
 });
 
 it('no item grows with the long results of a series, and each is repeated alike until the floor passes it', () => {
@@ -73,4 +85,29 @@ it('the leader advances that clock once a minute, and a restart does not hasten 
     { context: { n: 1 } },
     { context: { n: 1 } },
   ]);
+});
+
+it('a refusal leaves a plain key unused, and still binds a copy that reaches the next leader', async () => {
+  const door = createMachine({
+    initial: 'shut',
+    states: { shut: { on: { OPEN: 'open' } }, open: { on: { ENTER: 'entered' } }, entered: {} },
+  });
+  const cluster = new RaftCluster(() => door);
+  await cluster.run();
+  const { leader } = cluster;
+  const follower = cluster.hosts.find((host) => host !== leader);
+  const enter = { type: 'send', actor: 't', id: 'a', event: '{"type":"ENTER"}' } as const;
+  cluster.loses = ({ type }) => type === 'forward.response';
+  const answers = cluster.begin({ ...enter, once: encodeIdempotencyKey(once('k')) }, follower);
+  await cluster.run(50);
+  cluster.begin({ ...enter, event: '{"type":"OPEN"}' });
+  await cluster.run(50);
+  cluster.begin({ type: 'transfer_leadership', to: follower?.name as string });
+  await cluster.run(1000);
+  expect([cluster.leader === follower, answers, cluster.stored('a')[0]]).toMatchObject([
+    true,
+    [{ outcome: { code: ERROR.abort, refusal: { value: 'shut' } } }],
+    { value: 'open' },
+  ]);
+  expect(await cluster.send('a', 'ENTER', once('k'))).toMatchObject({ outcome: { type: 'send_ok' } });
 });

@@ -5,6 +5,7 @@ import { hasPostgres } from '../../support/postgres.ts';
 const FILES = [
   'server/history-and-lists',
   'server/repairs',
+  'server/idempotency-keys',
   'server/undelivered',
   'server/deploys',
   'cli/actors',

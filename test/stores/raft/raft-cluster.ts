@@ -21,6 +21,8 @@ export class RaftCluster {
   readonly notices: string[] = [];
   /** The node that gets and sends no messages. */
   isolated: SimulatedHost | null = null;
+  /** Selects further messages that are lost. */
+  loses: (body: { readonly type: string }) => boolean = () => false;
   readonly #schedule = new Schedule();
 
   constructor(machineAt: (node: string) => AnyStateMachine) {
@@ -38,6 +40,7 @@ export class RaftCluster {
           },
           send: (src, dest, body) => {
             if (this.isolated?.name === src || this.isolated?.name === dest) return;
+            if (this.loses(body as never)) return;
             const to = this.hosts.find((host) => host.name === dest);
             this.#schedule.after(1, () => to?.deliver(JSON.stringify({ src, dest, body })));
           },

@@ -24,6 +24,9 @@ const causeOf = ({ change: { cause } }: StepLogEntry) => JSON.parse(cause) as Re
 const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer') as StepLogEntry;
 const result = stepLog.find((entry) => causeOf(entry).type === 'invocation') as StepLogEntry;
 const sent = stepLog.find(({ change: { row, request } }) => row && request) as StepLogEntry;
+const request = { idempotencyKey: { clientId: 'k', number: 0, ackedBelow: 0 }, hash: 0 };
+const { row: _, emitted: __, ...unchanged } = sent.change;
+const refusalUnderPlainKey = { ...sent, change: { ...unchanged, request } };
 
 function withStepLog(entries: readonly StepLogEntry[], events = history): readonly HistoryEvent[] {
   const texts = entries.map(({ index, change }) => JSON.stringify([index, encodeChange(change)]));
@@ -84,6 +87,7 @@ it('has no verdict without the step log', () => {
 
 it.each([
   ['an event that is applied twice', 'APPLIED TWICE', again(sent)],
+  ['a refusal that uses up a plain key', 'used up a plain key', again(refusalUnderPlainKey)],
   ['a timer that fires twice', 'LATE TIMER', again(timer)],
   ['a result after its state was left', 'LATE RESULT', again(result)],
   ['a timer that never fires', 'LOST TIMER', unanswered(endingBefore(timer))],
@@ -99,7 +103,7 @@ it.each([
   ['a step on a state that was lost', 'WRONG STATE', withStepLog(stepLog.filter((entry) => entry !== sent))],
   [
     'a wrong refusal',
-    'but the cluster has committed',
+    'NOT LINEARIZABLE',
     withAnswer('send', isSnapshot, () => ({ value: 'refused' })),
   ],
   ['a wrong read', 'but the cluster has committed', withAnswer('read', isSnapshot, () => ({ value: null }))],
