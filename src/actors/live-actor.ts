@@ -13,6 +13,8 @@ export type Address = readonly [name: string, child?: string];
 export type StepContext = {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly nowMs: number;
+  /** Reads the wall clock during the step. Without it, the clock stands still at `nowMs`. */
+  readonly wallMs?: () => number;
   readonly epoch: string;
   /**
    * A unique id for this step, used to derive the keys of its timers, children and messages. It is the empty string in
@@ -98,6 +100,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
   #moved: Actor[] = [];
   #microsteps = 0;
   #keys = 0;
+  /** The timers that this step has set, and the time from which their delays count. */
+  readonly #newTimers: LiveTimer[] = [];
+  #delaysFromMs: number;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
   #unknown: string | null = null;
   #fault: Error | null = null;
@@ -107,6 +112,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.type = type;
     this.name = name;
     this.#context = context;
+    this.#delaysFromMs = context.nowMs;
     this.root = xstate.createRoot(name, type.systemId, this);
     this.#observe(this.root);
     if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
@@ -242,9 +248,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (to === undefined) throw new Error(`it delays ${event.type} for an actor that it has not spawned`);
     const from = this.keyOf(source);
     const ms = Math.max(0, delayMs) || 0;
+    this.#followClock();
     const timer: LiveTimer = {
       key: this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
-      dueMs: this.#context.nowMs + this.types.environment.scaleDelay(ms),
+      dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
       event,
     };
     if (id !== undefined) timer.id = String(id);
@@ -252,6 +259,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (target !== source) timer.to = to as readonly string[];
     if (id !== undefined)
       for (const one of this.timers) if (one.id === timer.id && one.from === from) one.isShadowed = true;
+    this.#newTimers.push(timer);
     this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
   }
 
@@ -344,6 +352,18 @@ export class LiveActor implements xstate.SystemHost, Refs {
       if (actor === this.root) this.emitted.push(event);
       note('emit', event);
     });
+  }
+
+  /**
+   * Lets delays count from the present time, because the machine may have computed one from `Date.now()`. All timers of
+   * the step move together, so their order depends only on their delays.
+   */
+  #followClock(): void {
+    const passedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
+    if (passedMs <= 0) return;
+    this.#delaysFromMs += passedMs;
+    for (const timer of this.#newTimers) timer.dueMs += passedMs;
+    this.timers.sort((a, b) => a.dueMs - b.dueMs);
   }
 
   #addressOfKey(key: string | undefined): Address {

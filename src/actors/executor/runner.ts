@@ -130,6 +130,12 @@ export class Runner {
     const beganMs = nowMs();
     const context = this.#createContext(epoch, order.token);
     const cause = this.#resolveCause(order.cause);
+    // The clock was set back after the timer became due. Storing the row again makes the owner wait for it anew.
+    if (cause.type === 'timer' && context.nowMs < (row?.dueMs ?? 0)) {
+      const report: StepReport = { row, timeMs: context.nowMs, durationMs: 0 };
+      if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, {});
+      return report;
+    }
     const run = (traceparent?: string) =>
       step(
         types,
@@ -192,7 +198,8 @@ export class Runner {
   }
 
   #createContext(epoch: string, token: string): StepContext {
-    return { nowMs: this.#host.wallMs(), epoch, token, log: this.#log, sendLater: this.#sendLater };
+    const { wallMs } = this.#host;
+    return { nowMs: wallMs(), wallMs, epoch, token, log: this.#log, sendLater: this.#sendLater };
   }
 
   readonly #log: StepContext['log'] = (name, text) => {

@@ -89,6 +89,13 @@ it.each([
   ['an event that is applied twice', 'APPLIED TWICE', again(sent)],
   ['a refusal that uses up a plain key', 'used up a plain key', again(refusalUnderPlainKey)],
   ['a timer that fires twice', 'LATE TIMER', again(timer)],
+  [
+    'a timer that fires early',
+    'EARLY TIMER',
+    withStepLog(
+      stepLog.map((one) => (one === timer ? { ...one, change: { ...one.change, timeMs: 0 } } : one)),
+    ),
+  ],
   ['a result after its state was left', 'LATE RESULT', again(result)],
   ['a timer that never fires', 'LOST TIMER', unanswered(endingBefore(timer))],
   ['a promise that never ends', 'LOST PROMISE', unanswered(endingBefore(result))],
@@ -101,11 +108,7 @@ it.each([
     ),
   ],
   ['a step on a state that was lost', 'WRONG STATE', withStepLog(stepLog.filter((entry) => entry !== sent))],
-  [
-    'a wrong refusal',
-    'NOT LINEARIZABLE',
-    withAnswer('send', isSnapshot, () => ({ value: 'refused' })),
-  ],
+  ['a wrong refusal', 'NOT LINEARIZABLE', withAnswer('send', isSnapshot, () => ({ value: 'refused' }))],
   ['a wrong read', 'but the cluster has committed', withAnswer('read', isSnapshot, () => ({ value: null }))],
   ['a stale read', 'but began after', withAnswer('read', isSnapshot, () => ({ value: null, shownIndex: 1 }))],
   [
