@@ -20,7 +20,13 @@ export type ActorSummary = {
   readonly value: string;
   readonly status: ActorView['status'];
   readonly version: string;
+  /** Tells which code has computed the actor's indexed fields. See `src/actors/indexes.ts`. */
+  readonly stamp?: string;
 };
+
+export type FieldValue = string | number | boolean | null;
+/** The values of an actor's `meta.indexes`, by their names. */
+export type IndexedFields = { readonly [name: string]: FieldValue };
 
 /** A step in the history of an actor. */
 export type StoredStep = {
@@ -127,12 +133,38 @@ export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
   return { value, status };
 }
 
+/** `details` begin with the version, the indexed fields and their stamp, so that a store need not parse the rest. */
+const FIELDS_START = /^\{(?:"version":"(?:[^"\\]|\\.)*",)?"fields":/;
+export const FIELDS_END = '},"stamp":"';
+
+/** The indexed fields in the `details` of a row; null if it has none. */
+export function readFields(details: string): IndexedFields | null {
+  const start = FIELDS_START.exec(details)?.[0].length;
+  if (start === undefined) return null;
+  try {
+    return JSON.parse(details.slice(start, details.indexOf(FIELDS_END) + 1));
+  } catch {
+    // Every node calls this for each row, so a malformed one must not throw.
+    return null;
+  }
+}
+
+function readStamp(details: string): string {
+  const start = details.indexOf(FIELDS_END) + FIELDS_END.length;
+  return details.slice(start, details.indexOf('"', start));
+}
+
 /** Every node calls this for each row, so a malformed one must not throw. */
 export function summaryOf({ view, details }: ActorRow): ActorSummary {
   try {
     const { value = null, status } = headOf(view);
     const version = details === '' ? undefined : /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
-    return { value: canonical(value), status: `${status}`, version: version ? JSON.parse(version) : '' };
+    const summary = {
+      value: canonical(value),
+      status: `${status}` as const,
+      version: version ? JSON.parse(version) : '',
+    };
+    return FIELDS_START.test(details) ? { ...summary, stamp: readStamp(details) } : summary;
   } catch {
     return { value: 'null', status: 'error', version: '' };
   }

@@ -15,7 +15,7 @@ import { headOf } from '../../machines/durable/changes.ts';
 import type { ActorOperation, ClientOutcome } from '../../machines/operations.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { type Invocation, splitName } from './record.ts';
-import type { Cause, StepResult } from './step.ts';
+import { type Cause, isInspection, type StepResult } from './step.ts';
 import { describeError } from './values.ts';
 
 /** A single observation of actor activity, used to update the metrics. */
@@ -49,8 +49,7 @@ export class ActorTracer {
 
   /** @param run executes the step. It receives the step's trace context (W3C Trace Context), if tracing is enabled */
   step(name: string, cause: Cause, run: (traceparent?: string) => StepResult): StepResult {
-    // After a failover or a deploy, many actors get a step that only looks at them.
-    if (cause.type === 'recover' || 'onlyToStart' in cause || tracer() === undefined) return run();
+    if (isInspection(cause) || tracer() === undefined) return run();
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent)) as Span;
     this.#span = span;

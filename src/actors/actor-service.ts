@@ -1,6 +1,7 @@
-import type { ActorRow, ActorSummary, OutboxMessage } from '../../machines/durable/changes.ts';
+import type { ActorRow, ActorSummary, IndexedFields, OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
+import type { FieldCondition } from '../protocol/index-entries.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
 import type { ActorTypes } from './actor-types.ts';
 import type { Executor } from './executor/executor.ts';
@@ -37,11 +38,13 @@ export type ActorService = {
   ): Promise<(Page<HistoryEntry> & { readonly isTruncated: boolean }) | null>;
   /**
    * Lists the actors of a type, sorted by id in UTF-8 byte order. If `filter.beforeMs` is set, they are sorted by time
-   * spent in their current state instead, longest first.
+   * spent in their current state instead, longest first. With `filter.where`, it lists the matches of the first condition
+   * by id. The caller then checks the other conditions, and `beforeMs`.
    * @param page `page.after` is the `position` of the last actor on the previous page
+   * @throws HttpError 503 if an index of `filter.where` is being filled
    */
   list(type: string, filter: ActorFilter, page: ListOptions, seen: number | null): Promise<Page<FoundActor>>;
-  /** Counts the matching actors, grouped by state value, status and version. */
+  /** Counts the matching actors, grouped by their summaries. `filter.where` does not apply. */
   counts(
     type: string,
     filter: ActorFilter,
@@ -114,6 +117,8 @@ export type ActorFilter = {
   readonly version?: string | undefined;
   /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
+  /** One or more conditions on indexed fields. */
+  readonly where?: readonly FieldCondition[] | undefined;
 };
 
 /**
@@ -127,7 +132,11 @@ type Summary = {
   readonly since: number | null;
 };
 
-export type ListedActor = Summary & { readonly id: string; readonly index: number };
+export type ListedActor = Summary & {
+  readonly id: string;
+  readonly index: number;
+  readonly fields: IndexedFields;
+};
 export type FoundActor = {
   readonly actor: ListedActor;
   readonly position: string;
@@ -144,7 +153,7 @@ export function describeSummary({ value, status, version }: ActorSummary, sinceM
   return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
 }
 
-/** Reports whether an actor summary matches the filter. The filter's `beforeMs` is not checked here. */
+/** Reports whether an actor summary matches the filter. The filter's `beforeMs` and `where` are not checked here. */
 export function matchesFilter({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
   return (
     summary.status === (status ?? summary.status) &&

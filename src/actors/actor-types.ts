@@ -8,6 +8,7 @@ import { hash } from '../util/hash.ts';
 import { UsageError } from '../util/usage.ts';
 import { describeSpawns, describeState } from './declarations.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
+import { type Indexes, type IndexFunction, readIndexes } from './indexes.ts';
 import { buildChain, type Chain, isLater, type Migrate } from './migration.ts';
 import { type ChildRecord, nameOf, parseDetails, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
@@ -52,6 +53,8 @@ export type DurableMeta = {
   readonly idempotencyRetention?: number | string;
   /** The name under which children find the actor with `system.get`, like the option `systemId` of `createActor`. */
   readonly systemId?: string;
+  /** The fields by which lists find actors. Each function runs after every step, and must depend only on its argument. */
+  readonly indexes?: { readonly [name: string]: IndexFunction };
   readonly classes?: { readonly [name: string]: StoredClass };
   /**
    * Concurrency, timeout and retry options for promise actors. Each key is a name from `setup({ actors })`, or the `id`
@@ -68,6 +71,7 @@ export const CLUSTER_META: readonly string[] = [
   'retention',
   'idempotencyRetention',
   'systemId',
+  'indexes',
   'classes',
   'sources',
 ] satisfies (keyof DurableMeta)[];
@@ -91,6 +95,7 @@ export type ActorType = {
   /** How long to keep the record of a plain idempotency key. */
   readonly idempotencyRetentionMs: number;
   readonly systemId: string | undefined;
+  readonly indexes: Indexes;
   /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
 };
@@ -130,6 +135,8 @@ export class ActorTypes {
    * machines. An actor that was stored under the same fingerprint needs no migration and no matching.
    */
   fingerprint: number;
+  /** The number of calls of `replace`. */
+  replacements = 0;
   #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
@@ -163,6 +170,7 @@ export class ActorTypes {
   replace(other: ActorTypes): void {
     this.#types = other.#types;
     this.fingerprint = other.fingerprint;
+    this.replacements += 1;
   }
 
   get all(): readonly ActorType[] {
@@ -311,6 +319,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     historySteps: history ?? null,
     retentionMs: readDuration(name, machine, 'retention'),
     idempotencyRetentionMs: Math.min(Math.max(Math.ceil(keysMs), RETENTION_MS.least), RETENTION_MS.most),
+    indexes: readIndexes(name, machine),
     schemas: readSchemas(name, machine),
     version: machine.version ?? '',
     chain: buildChain(versions),

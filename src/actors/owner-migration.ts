@@ -55,8 +55,8 @@ export class MigrationPass {
     // A slow store slows the pass down. A few busy actors do not.
     if (2 * this.#latest.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
       return this.#pause();
-    const select = (summary: ActorSummary) => mayStartWork(type, summary);
-    this.#store.active(type.name, select, this.#after, PAGE.actors, (names) => {
+    const select = (summary: ActorSummary) => summary.status === 'active' && mayStartWork(type, summary);
+    this.#store.find(type.name, select, this.#after, PAGE.actors, (names) => {
       for (const name of names) this.#queue.submit(name, { type: 'migrate', onlyToStart: true });
       this.#latest = names;
       this.#after = names[PAGE.actors - 1] ?? null;

@@ -8,7 +8,7 @@ import { BackPressure } from './owner-back-pressure.ts';
 import type { Job, JobQueue, LoadedActor } from './owner-queue.ts';
 import type { OwnerHost } from './ports.ts';
 import { parseDetails, restingStateOf } from './record.ts';
-import { applyEdit, type Edit, formatName, type StepResult, step } from './step.ts';
+import { applyEdit, type Edit, formatName, isInspection, type StepResult, step } from './step.ts';
 
 type TurnsHost = OwnerHost & {
   readonly queue: JobQueue;
@@ -164,9 +164,8 @@ export class Turns {
     if (reports.length > 0) queue.noteTurn(actor, reports);
     for (const [at, report] of taken.entries()) {
       const { cause } = turn.steps[at] as StepOrder;
-      // After a failover or a deploy, many actors get a step that only looks at them. Those would distort the figures.
-      if (cause.type !== 'recover' && !('onlyToStart' in cause))
-        measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
+      // Steps that only look at actors would distort the figures.
+      if (!isInspection(cause)) measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
       complete(jobs[at] as Job, cause, report);
     }
     return taken.length;

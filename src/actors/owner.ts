@@ -13,6 +13,7 @@ import { Outbox } from './outbox.ts';
 import { StepAttempts } from './owner-attempts.ts';
 import { ExpirySweeper } from './owner-expiry.ts';
 import { answerRetry, Deduplicator, type Reply, type Request } from './owner-idempotency.ts';
+import { IndexFill } from './owner-indexes.ts';
 import { MigrationPass } from './owner-migration.ts';
 import { type Job, JobQueue, type LoadedActor, MAX_BATCH } from './owner-queue.ts';
 import { TimerPoller } from './owner-timers.ts';
@@ -62,6 +63,7 @@ export class Owner {
   readonly #timers: TimerPoller;
   readonly #expiry: ExpirySweeper;
   readonly #migration: MigrationPass;
+  readonly #indexFill: IndexFill;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
   readonly #attempts: StepAttempts;
@@ -95,6 +97,7 @@ export class Owner {
     this.#timers = new TimerPoller(store, host, queue);
     this.#expiry = new ExpirySweeper(store, host, queue);
     this.#migration = new MigrationPass(store, host, queue);
+    this.#indexFill = new IndexFill(store, host, queue);
     this.#outbox = new Outbox(store, {
       deliver: (message) => {
         const { id, to, traceparent } = message;
@@ -136,6 +139,7 @@ export class Owner {
     this.#timers.pollAt(this.#takenOverMs);
     this.#expiry.start();
     this.#migration.start();
+    this.#indexFill.start();
   }
 
   /** Whether every submitted job has finished and been committed. */
@@ -191,6 +195,7 @@ export class Owner {
     this.#isWorking = true;
     this.#readInbox();
     this.#invocations.work();
+    this.#indexFill.start();
     if (this.#hasRoom) this.#turns.run(limit);
     executor.flush();
     // An executor in this process has answered already.
@@ -243,6 +248,7 @@ export class Owner {
   adopt(): void {
     this.#takenOverMs = this.#host.wallMs();
     this.#timers.pollAt(this.#takenOverMs);
+    this.#indexFill.start();
   }
 
   /** Shuts this owner down, and has the executor stop its invocations. */
@@ -250,6 +256,7 @@ export class Owner {
     this.#timers.stop();
     this.#expiry.stop();
     this.#migration.stop();
+    this.#indexFill.stop();
     this.#turns.stop();
     this.#queue.stop();
     this.#invocations.close();

@@ -3,6 +3,7 @@ import type { ActorRow } from '../../machines/durable/changes.ts';
 import type { Json } from '../../machines/json.ts';
 import { plainText, type Types, withTypes } from '../client/values.ts';
 import { describeSpawns, describeState } from './declarations.ts';
+import type { Indexed } from './indexes.ts';
 import type { LiveActor, LiveTimer } from './live-actor.ts';
 import { formatDeclaration } from './matching.ts';
 import { isActiveIn, type Migration, runMigrations } from './migration.ts';
@@ -42,9 +43,10 @@ type Fields = { [name: string]: unknown };
 
 /**
  * Serializes an in-memory actor to a row.
+ * @param indexed the actor's indexed fields. A row that will be committed needs them
  * @throws Unstorable if a value cannot be serialized or the actor is too large
  */
-export function save(live: LiveActor): ActorRow {
+export function save(live: LiveActor, indexed?: Indexed): ActorRow {
   const { root, types, type } = live;
   const snapshot = xstate.snapshotOf(root);
   const { status, context, output } = snapshot;
@@ -99,6 +101,8 @@ export function save(live: LiveActor): ActorRow {
 
   const details = {
     version: type.version || undefined,
+    fields: indexed?.fields,
+    stamp: indexed?.stamp,
     code: timers.length + children.length === 0 ? undefined : types.fingerprint,
     history: xstate.saveHistory(snapshot),
     order: xstate.saveOrder(snapshot),

@@ -3,6 +3,7 @@ import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
 import type { ActorView } from '../../machines/operations.ts';
 import { plainText, type Types, withTypes } from '../client/values.ts';
+import type { Indexed } from './indexes.ts';
 import { decodePlain } from './values.ts';
 
 /**
@@ -118,25 +119,26 @@ export type TimerRecord = {
 /**
  * The parsed form of `ActorRow.details`. Empty fields are omitted to save space, as there may be millions of actors.
  */
-export type Details = MachineRecord & {
-  /** The `ActorTypes.fingerprint` of the code that stored it. Omitted if it has neither timers nor children. */
-  readonly code?: number;
-  readonly children?: readonly ChildRecord[];
-  /** The pending timers, sorted by due time. */
-  readonly timers?: readonly TimerRecord[];
-  /** The number of children spawned without an explicit id. Used to generate their ids. */
-  readonly spawned?: number;
-  /** The reason for the suspension, if the actor was suspended after an error. */
-  readonly suspended?: string;
-  /** The stack trace of the error that caused the suspension. */
-  readonly stack?: string;
-  readonly isPaused?: true;
-  /**
-   * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
-   * because `ActorRow.view` already contains it.
-   */
-  readonly data?: string;
-};
+export type Details = MachineRecord &
+  Partial<Indexed> & {
+    /** The `ActorTypes.fingerprint` of the code that stored it. Omitted if it has neither timers nor children. */
+    readonly code?: number;
+    readonly children?: readonly ChildRecord[];
+    /** The pending timers, sorted by due time. */
+    readonly timers?: readonly TimerRecord[];
+    /** The number of children spawned without an explicit id. Used to generate their ids. */
+    readonly spawned?: number;
+    /** The reason for the suspension, if the actor was suspended after an error. */
+    readonly suspended?: string;
+    /** The stack trace of the error that caused the suspension. */
+    readonly stack?: string;
+    readonly isPaused?: true;
+    /**
+     * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
+     * because `ActorRow.view` already contains it.
+     */
+    readonly data?: string;
+  };
 
 /** The application data of an actor. It is encoded as a whole so that shared references survive a round trip. */
 export type Data = {

@@ -14,11 +14,13 @@ import { stateText } from '../runtime/plain-data.ts';
 import { createStepper } from '../runtime/step.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from './actor-types.ts';
 import { hideCredentials } from './error-fields.ts';
+import { computeFields, hasFailed, isStale, refillFields } from './indexes.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { isActiveIn, isLater } from './migration.ts';
 import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
 import {
   buildRow,
+  type Details,
   failedView,
   type Invocation,
   listInvocations,
@@ -50,6 +52,8 @@ export type Cause = { readonly traceparent?: string | undefined } & (
    * migration starts a timer or an invocation.
    */
   | { readonly type: 'migrate'; readonly onlyToStart?: true }
+  /** Computes the actor's indexed fields again. The machine takes no step, and no migration is stored. */
+  | { readonly type: 'index' }
   /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
   /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
@@ -147,6 +151,7 @@ export function step(
 ): StepResult {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
+  if (cause.type === 'index') return row === null ? {} : reindex(types, type, name, row, context, fault);
   // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
@@ -183,6 +188,40 @@ export function step(
     else if (effect.type === 'pause')
       Object.assign(result, { row: pausedRow(result.row ?? (row as ActorRow)), emitted: '[]' });
     else if (effect.type === 'refuse') result.refusal = buildRefusal(type, name, row, cause.type, ran);
+  }
+  return result;
+}
+
+/** Returns the row with the fields that this code computes, unless it has them already. */
+function reindex(
+  types: ActorTypes,
+  type: ActorType,
+  name: string,
+  row: ActorRow,
+  context: StepContext,
+  fault: Fault | null,
+): StepResult {
+  const stored = parseDetails(row);
+  const { version, fields: _, stamp: __, ...rest } = stored;
+  if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return {};
+  const live = new LiveActor(types, type, name, context);
+  const compute = () => {
+    try {
+      if (fault !== null) throw new Error(fault.reason);
+      restore(live, row);
+      return refillFields(type, stored, snapshotOf(live.root) as never);
+    } catch (error) {
+      return refillFields(type, stored, describeError(error));
+    } finally {
+      live.phase = 'discarded';
+    }
+  };
+  const { fields, stamp, failure } = types.environment.runStep(context.nowMs, () => name, compute);
+  const result: StepResult = {};
+  if (stamp !== stored.stamp) result.row = buildRow(row.view, { version, fields, stamp, ...rest } as Details);
+  if (failure !== null) {
+    const text = `lookups do not find ${formatName(name)}: ${failure.slice(0, MAX_REASON_LENGTH)}`;
+    result.failure = { text, isUnreadable: true };
   }
   return result;
 }
@@ -261,7 +300,7 @@ function runMachine(
       // initial context object, which is shared by all actors of this machine.
       const first = begin({ ...context, token: context.token && `${context.token}c` });
       first.create(resolveInput(first, cause));
-      row = save(first);
+      row = cause.type === 'create' ? saveIndexed(first) : save(first);
     }
     if (cause.type !== 'create') {
       const live = begin(context);
@@ -282,7 +321,7 @@ function runMachine(
       // No client learns that a message was ignored, so it is stored as a step and shows in the history.
       if (isIgnored && cause.type !== 'message')
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
-      row = save(live);
+      row = saveIndexed(live);
       for (const one of upgrade.dropped)
         live.log(`its ${one} has stopped, because this code does not continue it`);
     }
@@ -321,6 +360,15 @@ function runMachine(
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
+}
+
+function saveIndexed(live: LiveActor): ActorRow {
+  return save(live, computeFields(live.type, snapshotOf(live.root) as never));
+}
+
+/** Reports whether a cause only looks at an actor, as happens to many after a failover or a deploy. */
+export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
+  return cause.type === 'recover' || cause.type === 'index' || 'onlyToStart' in cause;
 }
 
 /** Reports whether a step without an event stores what the current code has changed while loading the actor. */

@@ -72,11 +72,11 @@ export type ActorStore = {
     done: (actors: readonly { readonly name: string; readonly index: number }[]) => void,
   ): void;
   /**
-   * Finds up to `limit` active actors of the given type, in the order of their names.
-   * @param select chooses among the groups of actors that have the same state value and version
+   * Finds up to `limit` actors of the given type, in the order of their names.
+   * @param select chooses among the groups of actors that have the same summary
    * @param after the last name of the previous page
    */
-  active(
+  find(
     type: string,
     select: (summary: ActorSummary) => boolean,
     after: string | null,

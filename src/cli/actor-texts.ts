@@ -11,7 +11,7 @@ import { counted, formatNumber, innerFrames, shortened } from '../util/format.ts
 export type Step = HistoryStep;
 export type CountedGroup = ActorCount['groups'][number] & { readonly type: string };
 
-export const LIST_COLUMNS = ['ID', 'STATE', 'STATUS', 'VERSION', 'FOR'];
+export const LIST_COLUMNS = ['ID', 'STATE', 'STATUS', 'VERSION', 'FOR', 'FIELDS'];
 export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 
 export const actors = (count: number) => counted(count, 'actor');
@@ -54,8 +54,9 @@ export class Table {
   }
 }
 
-export function listRow({ id, value, status, version, since }: ListedActor): readonly string[] {
-  return [id, stateOf(value), status, version ?? '-', age(since)];
+export function listRow({ id, value, status, version, since, fields }: ListedActor): readonly string[] {
+  const pairs = Object.entries(fields).map(([name, field]) => `${name}=${shortened(String(field), 60)}`);
+  return [id, stateOf(value), status, version ?? '-', age(since), pairs.join(' ') || '-'];
 }
 
 export function stepRow({

@@ -68,6 +68,11 @@ const ACTORS = command(
   )
   .option('--version <version>', 'stored by this version of the machine; "" for none')
   .option('--older-than <time>', 'in the same state for so long, such as 90s, 2h or 30d')
+  .option(
+    '--where <name=value>',
+    'with this value in a field of meta.indexes; may be repeated',
+    (text, earlier: string[] = []) => [...earlier, text],
+  )
   .option('--all', 'change all actors of the type, without a filter')
   .addHelpText(
     'after',
@@ -102,6 +107,7 @@ const ACTORS = command(
     `
 Examples:
   npx actorum actors list order --state charging --older-than 10m --via http://127.0.0.1:7070
+  npx actorum actors list order --where customer=c-7 --via http://127.0.0.1:7070
   npx actorum actors show order o-17 --via http://127.0.0.1:7070
   npx actorum actors retry order --status error --via http://127.0.0.1:7070
   npx actorum actors check-upgrade order.ts --via http://127.0.0.1:7070
@@ -131,7 +137,7 @@ type Action = {
   run(session: Session, ...operands: string[]): Promise<boolean>;
 };
 
-const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'where'] as const;
 const COMMON = ['operands', 'via', 'tokenFile', 'tlsCa', 'timeoutS', 'json'];
 const DONE = {
   retry: 'retried',
@@ -232,7 +238,7 @@ function sessionOf(given: Options): Session {
   const connection = new Connection([address.url], settingsOf(settings));
   return {
     given,
-    filter: { state, status, version, olderThan },
+    filter: { state, status, version, olderThan, where: parseWhere(given.where) },
     address,
     connection,
     cluster: new Cluster(connection),
@@ -241,6 +247,18 @@ function sessionOf(given: Options): Session {
       if (!process.stdout.write(`${line}\n`)) await once(process.stdout, 'drain');
     },
   };
+}
+
+function parseWhere(conditions: readonly string[] = []): ActorFilter['where'] {
+  const where = new Map<string, string>();
+  for (const condition of conditions) {
+    const [, name, text = ''] = /^([^=]+)=(.*)$/s.exec(condition) ?? [];
+    if (name === undefined)
+      throw new UsageError(`--where is "${condition}"`, 'it takes a name and a value, such as customer=c-7');
+    if (where.has(name)) throw new UsageError(`--where names ${name} twice`, 'a field has only one value');
+    where.set(name, text);
+  }
+  return Object.fromEntries(where);
 }
 
 /** The types that the asked node runs. */

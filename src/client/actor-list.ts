@@ -6,6 +6,7 @@ import { CALL_OPTIONS, checkOptionNames } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
+import { inBrief } from './request-failed.ts';
 import type { ActorSnapshot, ExplainedSnapshot } from './snapshots.ts';
 import { bodyOf } from './values.ts';
 
@@ -19,7 +20,15 @@ export type ActorFilter = {
   readonly version?: string | undefined;
   /** The actor has had its state value for so long: milliseconds, or a text such as `2h`. The oldest then come first. */
   readonly olderThan?: number | string | undefined;
+  /**
+   * Values of the fields of `meta.indexes`, such as `{ customer: 'c-7' }`. They are compared as texts. While a deploy
+   * fills one of these indexes, the call fails with status 503.
+   */
+  readonly where?: Fields | undefined;
 };
+
+/** The indexed fields of an actor, by their names. */
+type Fields = { readonly [name: string]: string | number | boolean | null };
 
 export type ActorListOptions = ActorFilter & PageOptions;
 
@@ -32,6 +41,7 @@ type Summary<M extends AnyStateMachine> = Pick<
 export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = Summary<M> & {
   readonly id: string;
   readonly index: number;
+  readonly fields: Fields;
 };
 
 export type ActorCount<M extends AnyStateMachine = AnyStateMachine> = {
@@ -67,18 +77,18 @@ const BULK_PAGE = 200;
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
   readonly #connection: Connection;
   readonly #target: Pick<Request, 'key' | 'path'>;
-  readonly #filter: { readonly [name in keyof ActorFilter]-?: string | undefined };
+  readonly #filter: { readonly [parameter: string]: string | undefined };
   readonly #options: PageOptions;
 
   constructor(connection: Connection, type: string, given: ActorListOptions) {
-    const { state, status, version, olderThan, ...options } = given;
+    const { state, status, version, olderThan, where = {}, ...options } = given;
     const [unknown] = Object.keys(options).filter((name) => !OPTIONS.includes(name));
     // A misspelled condition would select too many actors.
     if (unknown !== undefined)
       throw new TypeError(
-        `there is no option "${unknown}": the filters are state, status, version, olderThan`,
+        `there is no option "${unknown}": the filters are state, status, version, olderThan, where`,
       );
-    const filter = { state, status, version, olderThan: olderThan?.toString() };
+    const filter = { state, status, version, olderThan: olderThan?.toString(), ...toParameters(where) };
     const target = { key: type, path: `/actors/${partOf('type', type)}` };
     super(async function* () {
       const pages = pagesOf<ListedActor<M>>(connection, { type: 'actors', ...target }, filter, options);
@@ -86,7 +96,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     });
     this.#connection = connection;
     this.#target = target;
-    this.#filter = filter as never;
+    this.#filter = filter;
     this.#options = options;
   }
 
@@ -176,6 +186,19 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     }
     return soFar();
   }
+}
+
+function toParameters(where: Fields): { readonly [parameter: string]: string } {
+  return Object.fromEntries(
+    Object.entries(where).map(([name, value]) => {
+      // A missing value must not select every actor, or those with the text "undefined".
+      if (value !== null && !['string', 'number', 'boolean'].includes(typeof value))
+        throw new TypeError(
+          `where.${name} is ${inBrief(value)}; it takes a string, a number, a boolean or null`,
+        );
+      return [`where.${encodeURIComponent(name)}`, String(value)];
+    }),
+  );
 }
 
 const OPTIONS: readonly string[] = [

@@ -93,14 +93,15 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
 
 /** Interprets an answer with an error status, from a node or from a proxy before it. */
 export function refusal(request: Request, { status, header, body }: Answer): Failure {
-  const { text, applied, value, takes, issues } = (body ?? {}) as { readonly [name: string]: Json };
+  const { text, applied, value, takes, issues, filling } = (body ?? {}) as { readonly [name: string]: Json };
   const isCertain = request.method === 'GET' || applied === false || status < 500;
   const seconds = status === 429 ? Number(header('retry-after')) : 0;
   return {
     reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     status,
     applied: isCertain ? false : 'unknown',
-    isTransient: TRANSIENT_STATUSES.has(status),
+    // No other node has an index that is being filled, and the fill can take minutes.
+    isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
     ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
     ...(Array.isArray(takes) ? { refusal: { value, takes: takes as string[] } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),

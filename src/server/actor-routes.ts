@@ -1,13 +1,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../machines/durable/encoding.ts';
 import { ERROR, encodeIdempotencyKey } from '../../machines/operations.ts';
-import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
-import { HttpError, malformed, unavailable } from '../actors/errors.ts';
+import type { ActorFilter, FoundActor } from '../actors/actor-service.ts';
+import { HttpError, malformed } from '../actors/errors.ts';
 import { formatHistoryItem } from '../actors/history.ts';
 import { nameOf } from '../actors/record.ts';
 import { isCurrent } from '../actors/step.ts';
 import { RICH_JSON, revive } from '../client/values.ts';
-import { wallMs, yieldToEventLoop } from '../host/clock.ts';
+import { wallMs } from '../host/clock.ts';
 import { isFields } from '../protocol/values.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import {
@@ -19,8 +19,8 @@ import {
   readActor,
   requireType,
 } from './actor-calls.ts';
+import { checkWhere, countActors, isWhere, listActors, parseWhere, type Selection } from './actor-lists.ts';
 import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
-import { isDenial } from './authorization.ts';
 import { Cursors } from './cursors.ts';
 import { type Caller, unlessDenied } from './disclosure.ts';
 import {
@@ -45,11 +45,6 @@ const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard', 'migr
 const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
-/**
- * A listing omits the actors that the `authorize` hook hides. To fill the page, it then fetches more actors in batches
- * of this size.
- */
-const SCAN_PAGE_SIZE = 1000;
 
 export function addActorRoutes(routes: RouteContext): void {
   const { actors } = routes;
@@ -290,38 +285,27 @@ function parseFlag(text: string | undefined, name: string): boolean {
 }
 
 /**
- * Returns a page of actors, omitting those that the `authorize` hook does not let the caller read. A full page ends
- * with a readable actor, so that the cursor does not reveal the id of a hidden one.
+ * Authorizes a list or a count, and returns what it selects.
+ * @throws HttpError 401 or 403 if the hook denies it, 404 for an unknown type, and 400 for an unknown index
  */
-async function listReadable(
-  { actors, ask }: Caller,
-  type: string,
+async function select(
+  caller: Caller,
+  action: 'list' | 'count',
   filter: ActorFilter,
-  options: ListOptions,
   request: FastifyRequest,
-): Promise<Page<FoundActor>> {
-  const seen = parseSeenIndex(request);
-  if (ask === null) return actors.list(type, filter, options, seen);
-  const items: FoundActor[] = [];
-  const isReadable = ({ actor: { id } }: FoundActor) =>
-    ask({ action: 'read', type, id }).then(
-      // `withRows` returns each actor's raw database row, which cannot be redacted. In that case, omit actors that the
-      // caller may see only in part.
-      ({ limit }) => limit === null || !options.withRows,
-      (error) => (isDenial(error) ? false : Promise.reject(error)),
-    );
-  for (let { after, limit } = options; ; limit = SCAN_PAGE_SIZE) {
-    const page = await actors.list(type, filter, { ...options, after, limit }, seen);
-    const verdicts = await Promise.all(page.items.map(isReadable));
-    items.push(...page.items.filter((_, position) => verdicts[position]));
-    const hasMore = page.hasMore || items.length > options.limit;
-    if (!page.hasMore || items.length >= options.limit || (options.withRows && items.length > 0))
-      return { items: items.slice(0, options.limit), hasMore, index: page.index };
-    after = page.items.at(-1)?.position ?? null;
-    await yieldToEventLoop();
-    // Stop scanning if the client has disconnected. Otherwise each of its retries would add another running scan.
-    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-  }
+): Promise<Selection> {
+  const type = await requireType(caller, readType(request));
+  const where = parseWhere(request.query as never);
+  const texts = Object.fromEntries(where.map(({ name, text }) => [name, text]));
+  await caller.ask?.({ action, type: type.name, where: texts });
+  checkWhere(caller, type, where);
+  return {
+    caller,
+    type: type.name,
+    filter: where.length === 0 ? filter : { ...filter, where },
+    seen: parseSeenIndex(request),
+    isAbandoned: () => request.socket.destroyed,
+  };
 }
 
 async function list(
@@ -330,27 +314,24 @@ async function list(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<unknown> {
-  const type = readType(request);
   const query = parseQuery(request, QUERIES.list);
   const [isCount, isStored] = [parseFlag(query.count, 'count'), parseFlag(query.stored, 'stored')];
   const { limit, after: given } = parsePage(request);
   const { filter, after, buildCursor } = parseSelection(query, given);
-  const seen = parseSeenIndex(request);
-  await requireType(caller, type);
-  await caller.ask?.({ action: isCount ? 'count' : 'list', type });
+  const selection = await select(caller, isCount ? 'count' : 'list', filter, request);
   if (!isCount) {
     if (isStored) {
       routes.authorize(request, 'read');
       await caller.ask?.({ action: 'backup' });
     }
     const page = { after, limit, withRows: isStored };
-    const { items, hasMore, index } = await listReadable(caller, type, filter, page, request);
+    const { items, hasMore, index } = await listActors(selection, page);
     const texts = items.map(({ actor, row }) =>
       JSON.stringify(isStored ? { ...actor, stored: row && encodeRow(row) } : actor),
     );
     return formatPage(reply, texts, hasMore ? buildCursor(items.at(-1)?.position ?? '') : null, index);
   }
-  const { groups, index } = await caller.actors.counts(type, filter, seen);
+  const { groups, index } = await countActors(selection);
   reply.header('actorum-index', index);
   return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
 }
@@ -363,8 +344,8 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const actor = readType(request);
   const query = parseQuery(request, QUERIES.bulk);
   const { limit, after: given } = parsePage(request);
-  await requireType(caller, actor);
-  await caller.ask?.({ action: 'list', type: actor });
+  const { filter, after, buildCursor } = parseSelection(query, given);
+  const selection = await select(caller, 'list', filter, request);
   const body = parseRichBody(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };
   const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
@@ -372,23 +353,18 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
     throw malformed(
       `the body must be {"action": …} with ${REPAIRS.join(', ')} or delete; an event needs an id in the path`,
     );
-  const isFiltered = FILTERS.some((name) => name in query);
+  const isFiltered = FILTERS.some((name) => name in query) || Object.keys(query).some(isWhere);
   if (!isFiltered && !parseFlag(query.all, 'all'))
-    throw malformed(`this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, or all=true`);
-  const { filter, after, buildCursor } = parseSelection(query, given);
+    throw malformed(
+      `this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, where.NAME, or all=true`,
+    );
   buildRepair(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
   // Ignore the `Idempotency-Floor` header, because it makes the store track idempotency keys per client instead of per
   // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
   const key = request.headers['idempotency-key'];
   const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
-  const found = await listReadable(
-    caller,
-    actor,
-    filter,
-    { after, limit, withRows: type === 'migrate' },
-    request,
-  );
+  const found = await listActors(selection, { after, limit, withRows: type === 'migrate' });
   const needsStep = ({ actor: { id }, row }: FoundActor) =>
     type !== 'migrate' || row === null || !isCurrent(caller.actors.types, nameOf(actor, id), row);
   const page = found.items.filter(needsStep).map((item) => item.actor);

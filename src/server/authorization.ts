@@ -17,6 +17,9 @@ export type AuthorizedSnapshot = {
   readonly context: AnyEventObject['context'];
 };
 
+/** The conditions of a lookup: the text of each `where.NAME`, by the name. */
+type Where = { readonly [name: string]: string };
+
 /** An action that a client requests, and its target. The `authorize` hook allows or denies it. Values are encoded by `Codec`. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
@@ -36,7 +39,7 @@ export type Question =
       | { readonly action: 'send'; readonly event: string }
       | { readonly action: 'create'; readonly input: string }
     ))
-  | { readonly action: 'list' | 'count'; readonly type: string }
+  | { readonly action: 'list' | 'count'; readonly type: string; readonly where: Where }
   | { readonly action: 'kv.read' | 'kv.write' | 'kv.list'; readonly key: string }
   | { readonly action: 'types' | 'metrics' | 'backup' | 'trace' | 'operate' };
 
@@ -50,6 +53,8 @@ export type AccessRequest = {
   readonly event?: AnyEventObject;
   /** For `create`: the actor's input, after schema validation and any transformation by the schema. */
   readonly input?: unknown;
+  /** For `list` and `count`: the conditions on indexed fields, such as `{ customer: 'c-7' }`. */
+  readonly where?: Where;
   /** For `kv.read` and `kv.write`: the key. For `kv.list`: the key prefix. */
   readonly key?: string;
   readonly headers: IncomingHttpHeaders;
@@ -77,6 +82,8 @@ export type Limited = {
    * the event types are shown. `details` reveals error messages, timers and invocations.
    */
   readonly show?: readonly ('output' | 'emitted' | 'events' | 'details')[];
+  /** The indexed fields that the client may see in lists, and find the actor by. By default, it may use none. */
+  readonly fields?: readonly string[];
 };
 
 /**
@@ -105,6 +112,7 @@ export type Limit = {
   /** The rich JSON of `{ context }`, with the part of the context that the client may see. */
   readonly context: string;
   readonly show: NonNullable<Limited['show']>;
+  readonly fields: readonly string[];
 };
 
 /** The access that a client gets when the `authorize` hook allows its request. */
@@ -215,11 +223,11 @@ function parseSnapshot(text: string): AuthorizedSnapshot {
   return { value, status, context };
 }
 
-function applyLimit({ context: select, show = [] }: Limited, snapshot: string | null): Limit {
+function applyLimit({ context: select, show = [], fields = [] }: Limited, snapshot: string | null): Limit {
   const whole = snapshot === null ? null : parseSnapshot(snapshot).context;
   const context = whole === null ? null : (select(whole) ?? {});
   if (context instanceof Promise) throw new Error('`context` must not return a promise');
-  return { context: richText({ context }), show: [...show] };
+  return { context: richText({ context }), show: [...show], fields: [...fields] };
 }
 
 function denied(text: string, status: 401 | 403): HttpError {

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { ActorService, PreparedStream } from '../actors/actor-service.ts';
+import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/actor-types.ts';
 import { HttpError } from '../actors/errors.ts';
 import { answerText, nameOf, viewText } from '../actors/record.ts';
@@ -16,6 +16,7 @@ import { failure } from './route-helpers.ts';
  * | data                                                        | needs     |
  * | ----------------------------------------------------------- | --------- |
  * | the present snapshot, also in the answer to a change        | `read`    |
+ * | its indexed fields, and whether they match a lookup         | `read`    |
  * | a step after an index that the client has seen              | `read`    |
  * | any other step, and what it has emitted                     | `history` |
  * | any other step of a deleted actor with the same id          | never     |
@@ -103,8 +104,25 @@ export async function unlessDenied<T>(allowed: T | Promise<T>): Promise<T | null
   }
 }
 
+/** Returns what a client sees of an actor in a list, or null if it may not see the actor. */
+export async function showListed(
+  { ask }: Caller,
+  type: string,
+  found: FoundActor,
+): Promise<FoundActor | null> {
+  const { actor, row } = found;
+  const grant = ask === null ? UNLIMITED : await unlessDenied(ask({ action: 'read', type, id: actor.id }));
+  if (grant === null) return null;
+  const { limit } = grant;
+  if (limit === null) return found;
+  // A stored row cannot be redacted.
+  if (row !== null) return null;
+  const fields = Object.entries(actor.fields).filter(([name]) => limit.fields.includes(name));
+  return { ...found, actor: { ...actor, fields: Object.fromEntries(fields) } };
+}
+
 /** What a client without `read` sees in the answer to its own change: the state value, the status and the index. */
-const OUTCOME_ONLY: Limit = { context: '{"context":null}', show: [] };
+const OUTCOME_ONLY: Limit = { context: '{"context":null}', show: [], fields: [] };
 
 /**
  * Returns the answer to a change that has been applied, and the cursor of its snapshot. The change must not look like a

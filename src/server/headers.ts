@@ -75,7 +75,7 @@ export function parseQuery<const Name extends string>(
 ): { readonly [name in Name]?: string } {
   if (!url.includes('?')) return query as never;
   for (const [name, value] of Object.entries(query as object)) {
-    if (!names.includes(name as Name)) {
+    if (!names.includes(name.replace(/^where\..*/s, 'where.NAME') as Name)) {
       const allowed =
         names.length === 0 ? 'this request takes none' : `the parameters are ${names.join(', ')}`;
       throw malformed(`there is no parameter ${JSON.stringify(name)}; ${allowed}`);

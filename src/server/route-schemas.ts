@@ -49,6 +49,7 @@ export const PARAMETERS = {
   ],
   version: ['The version of the machine that has stored the actor', TEXT],
   olderThan: ['The actor has had its state value for so long, such as `2h`', TEXT],
+  'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
   all: ['Needed without a filter', FLAG],
@@ -57,7 +58,7 @@ export const PARAMETERS = {
 } as const;
 
 type Parameter = keyof typeof PARAMETERS;
-const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'where.NAME'] as const;
 
 /** The query parameters that each route accepts. Any other parameter is rejected with 400. */
 export const QUERIES = {
@@ -122,6 +123,7 @@ export const COMPONENTS = {
       value: STATE_VALUE,
       takes: NAMES,
       context: TEXT,
+      filling: TEXT,
       path: PATH,
       issues: listOf(fields({ path: PATH, message: TEXT })),
       ...UNDELIVERED,
@@ -221,7 +223,7 @@ export const OPERATIONS: Operations = {
       headers: READ,
       answer: {
         anyOf: [
-          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY }), TEXT),
+          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY, fields: OBJECT }), TEXT),
           fields({ count: INDEX, groups: listOf(fields({ ...SUMMARY, count: INDEX })), index: INDEX }),
         ],
       },

@@ -274,10 +274,10 @@ export class MemoryOwner {
           .filter((one) => one.to === to && (one.isUndelivered === true) === isUndelivered);
         later(() => done(messages.slice(0, limit)));
       },
-      active: (type, select, after, limit, done) => {
+      find: (type, select, after, limit, done) => {
         const names = [...this.rows].flatMap(([name, [, row]]) => {
           const summary = summaryOf(row);
-          const isListed = splitName(name)[0] === type && name > (after ?? '') && summary.status === 'active';
+          const isListed = splitName(name)[0] === type && name > (after ?? '');
           return isListed && select(summary) ? name : [];
         });
         later(() => done(names.sort().slice(0, limit)));

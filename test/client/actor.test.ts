@@ -125,6 +125,7 @@ test('actors are listed over all pages, or by their state', async () => {
       version: null,
       since: expect.any(Number),
       index: shipped?.index,
+      fields: {},
     },
   ]);
 });

@@ -36,6 +36,6 @@ it('leaves out a context whose JSON would be huge or endless', () => {
 });
 
 it('hides them from a client that sees only a part of the actor, also with the details', () => {
-  const limit = { context: '{"context":{}}', show: ['details'] } as const;
+  const limit = { context: '{"context":{}}', show: ['details'], fields: [] } as const;
   expect(contextsIn(formatSnapshot({ machine: null, limit }, answerOf({ card: 4111 })))).toEqual([undefined]);
 });

@@ -8,6 +8,7 @@ import { type OwnNodes, onPostgres, ownNodes } from './own-nodes.ts';
 
 const note = setup({ types: { context: {} as { text: string } } }).createMachine({
   context: { text: '' },
+  meta: { indexes: { text: ({ context }: { context: { text: string } }) => context.text } },
   initial: 'open',
   on: {
     SET: {
@@ -91,6 +92,7 @@ function buildCalls(
     return sinces.flatMap(bodies).map((body) => ({ method, path: path + query, body }));
   }
   const queries = ['', ...['stored', 'count'].filter(takes).map((name) => `?${name}=true`)];
+  if (takes('where.NAME')) queries.push('?where.text=secret-of-read', '?where.text=secret-of-history');
   const calls: Call[] = queries.map((query) => ({ method, path: path + query }));
   if (!path.startsWith('/actors') || !JSON.stringify(responses).includes('event-stream')) return calls;
   return calls.concat(

@@ -154,7 +154,8 @@ export class Runner {
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
     else if (result.refusal !== undefined && event !== undefined) report.event = { type: String(event.type) };
     const after = result.row === undefined ? row : result.row;
-    if (after?.needsRecovery) report.sources = this.#findSources(name, after);
+    // An `index` job may come before the actor's recovery, and must not start its invocations.
+    if (after?.needsRecovery && cause.type !== 'index') report.sources = this.#findSources(name, after);
     if (live !== undefined || forCallbacks.length > 0) {
       this.#retained.set(order.id, result);
       report.isRetained = true;

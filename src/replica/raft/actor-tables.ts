@@ -9,15 +9,18 @@ import {
 } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
+import type { FieldCondition } from '../../protocol/index-entries.ts';
 import {
   groupKey,
   type HistoryEntry,
+  isSameSummary,
   type StoredActor,
   TIME_DIGITS,
   timeField,
 } from '../../protocol/stored-actors.ts';
 import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
+import { FIELDS, listEntryPrefixes, writeIndexEntries } from './index-tables.ts';
 import { fromSortable, sortable } from './key-registers.ts';
 import { OUTBOX, OUTBOX_PREFIXES, OutboxTables, toMessageRecord } from './outbox-tables.ts';
 import { type FrozenItems, type StateItems, take } from './state-items.ts';
@@ -62,6 +65,7 @@ export const ACTOR_PREFIXES = [
   AGE,
   TIMERS,
   RECOVER,
+  FIELDS,
 ];
 
 const NOTHING = [0, null] as const;
@@ -195,7 +199,9 @@ export class ActorTables {
     if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
     move(before?.row.needsRecovery ? RECOVER + own : null, after?.row.needsRecovery ? RECOVER + own : null);
 
-    if (was?.value === is?.value && was?.status === is?.status && was?.version === is?.version) return;
+    if (was?.stamp !== undefined || is?.stamp !== undefined)
+      writeIndexEntries(items, name, before?.row ?? null, after?.row ?? null);
+    if (isSameSummary(was, is)) return;
     const cut = own.indexOf('/') + 1;
     const [type, id] = [own.slice(0, cut), own.slice(cut)];
     const [left = null, joined = null] = [was && this.#count(type, was, -1), is && this.#count(type, is, 1)];
@@ -265,6 +271,17 @@ export class ActorTables {
   ids(type: string, groups: readonly ActorGroup[] | null, after: string | null, limit: number): string[] {
     const prefixes = groups?.map(({ key }) => `${STATE}${key}/`) ?? [ACTORS + sortable(type)];
     return this.#listSuffixes(prefixes, after, limit);
+  }
+
+  /** Like `ids`, for the actors whose indexed field matches a condition. */
+  idsWhere(
+    type: string,
+    condition: FieldCondition,
+    groups: readonly ActorGroup[],
+    after: string | null,
+    limit: number,
+  ): string[] {
+    return this.#listSuffixes(listEntryPrefixes(type, condition, groups), after, limit);
   }
 
   /**

@@ -190,7 +190,8 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
       return refused(`the type of ${record.actor.slice(0, 60)}… has more than ${MAX_TYPE_BYTES} bytes`);
     writes.load(record);
   }
-  await query('select $schema.write(0, $1, $2, $3, $4, $5, $6, $7, $8, $9, $10)', writes.lists(0));
+  const lists = writes.lists(0);
+  await query(`select $schema.write(0, ${lists.map((_, position) => `$${position + 1}`)})`, lists);
   await query(
     'update $schema.store set restore_id = $1, restore_parts = $2, restore_time = clock_timestamp()',
     [toText(op.id), parts + 1],

@@ -3,7 +3,7 @@ import { hash } from '../../util/hash.ts';
 
 /**
  * The machines of a worker, as it publishes them to the other workers. A fingerprint is a hash of a machine's version,
- * states and event types. These determine which stored actors a worker can load, and which events it knows.
+ * states, event types and indexes. These determine which stored actors a worker can load, and which events it knows.
  */
 export type Code = readonly (readonly [type: string, fingerprint: number])[];
 
@@ -19,7 +19,7 @@ export function differsIn(type: string, own: Code, others: readonly Code[]): boo
   return others.some((code) => code.some(([one, other]) => one === type && other !== fingerprint));
 }
 
-function computeFingerprint({ version, machine }: ActorType): number {
+function computeFingerprint({ version, machine, indexes }: ActorType): number {
   const states = listStates(machine.root).map(({ path, transitions }) => [path, ...transitions.keys()]);
-  return hash(0, JSON.stringify([version, ...states]));
+  return hash(0, JSON.stringify([version, ...states, ...indexes.marks.values()]));
 }

@@ -1,4 +1,4 @@
-import type { ActorSummary, OutboxMessage } from '../../../machines/durable/changes.ts';
+import { type OutboxMessage, readFields } from '../../../machines/durable/changes.ts';
 import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import {
   type ActorFilter,
@@ -7,7 +7,9 @@ import {
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/actor-types.ts';
 import { type HttpError, unavailable } from '../../actors/errors.ts';
+import { selectCurrentFields } from '../../actors/indexes.ts';
 import type { OwnerHost } from '../../actors/ports.ts';
 import {
   ABSENT,
@@ -23,6 +25,7 @@ import type { Shown } from '../../actors/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { decodeGroup, FIELDS_COLUMN, type Group, lookUp, SELECT_GROUPS, type Select } from './lookups.ts';
 import {
   type ActorColumns,
   decodeRowColumns,
@@ -38,7 +41,6 @@ type Reads = Pick<
   'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
 >;
 type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
-type Group = ActorSummary & { readonly summary: string; readonly count: number };
 /**
  * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
  */
@@ -67,17 +69,6 @@ export function asUnavailable(error: unknown): never {
  */
 export function openReads(database: Database, read: Query, host: ReadHost): Reads {
   const query = <Row>(text: string, ...values: unknown[]) => read<Row>(text, values).catch(asUnavailable);
-
-  async function readGroups(type: string, filter: ActorFilter): Promise<readonly Group[]> {
-    const rows = await query<Group>(
-      `select summary, value, status, version, sum(count) as count from $schema.summaries
-       where type = $1 group by summary, value, status, version having sum(count) > 0 order by summary`,
-      toText(nameOf(type, '')),
-    );
-    return rows
-      .map((row) => ({ ...row, value: fromText(row.value), version: fromText(row.version) }))
-      .filter((group) => matchesFilter(filter, group));
-  }
 
   return {
     hasElsewhere: inBatches(async (types: readonly string[]) => {
@@ -127,13 +118,21 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
     },
 
     async list(type, filter, { after, limit, withRows }) {
-      const [prefix, groups, { beforeMs }] = [nameOf(type, ''), await readGroups(type, filter), filter];
+      const [prefix, groups, { beforeMs, where }] = [
+        nameOf(type, ''),
+        await readGroups(query, type, filter),
+        filter,
+      ];
+      const actorType = host.types.get(type) as ActorType;
+      if (where !== undefined)
+        return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
+      const { indexes } = actorType;
       const [, afterMs = 0, afterId = ''] =
         (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
       const order = beforeMs === undefined ? 'name' : 'since_ms, name';
       const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
-      const rows = await query<ActorColumns & { fits: boolean }>(
-        `select name, index, since_ms, summary, due_ms, needs_recovery, fits,
+      const rows = await query<ActorColumns & { fits: boolean; fields: string }>(
+        `select name, index, since_ms, summary, due_ms, needs_recovery, fits, ${indexes.marks.size > 0 ? FIELDS_COLUMN : "''"} as fields,
            ${withRows ? 'case when fits then view end as view, case when fits then details end as details' : 'null'}
          from (
            select *, ${earlier(withRows ? 'octet_length(view) + octet_length(details)' : '0', order)} <= ${PAGE_CHARACTERS} as fits
@@ -152,7 +151,9 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       const items = page.map((columns) => {
         const { name, index, since_ms: sinceMs, summary } = columns;
         const id = fromText(name).slice(prefix.length);
-        const actor = { id, ...describeSummary(summaries.get(summary) as Group, sinceMs), index };
+        const group = summaries.get(summary) as Group;
+        const fields = selectCurrentFields(indexes, group, readFields(fromText(columns.fields)));
+        const actor = { id, ...describeSummary(group, sinceMs), index, fields };
         return {
           actor,
           position: beforeMs === undefined ? id : `${timeField(sinceMs)}/${id}`,
@@ -179,7 +180,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
     },
 
     async counts(type, filter) {
-      const groups = await readGroups(type, filter);
+      const groups = await readGroups(query, type, filter);
       const rows = await query<{ since_ms: number | null; older: number | null }>(
         `select (select min(since_ms) from $schema.actor_rows where summary = g.summary collate "C") as since_ms,
            case when $2::bigint is not null then
@@ -195,6 +196,11 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       return { groups: counts.filter(({ count }) => count > 0), index: 0 };
     },
   };
+}
+
+async function readGroups(query: Select, type: string, filter: ActorFilter): Promise<readonly Group[]> {
+  const rows = await query<Group>(SELECT_GROUPS, toText(nameOf(type, '')));
+  return rows.map(decodeGroup).filter((group) => matchesFilter(filter, group));
 }
 
 function openActorRead(database: Database, read: Query, host: ReadHost): Reads['read'] {

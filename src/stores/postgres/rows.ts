@@ -18,7 +18,8 @@ import {
   type StoredResult,
   trimOutcome,
 } from '../../protocol/idempotency.ts';
-import { groupKey, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
+import { diffEntries } from '../../protocol/index-entries.ts';
+import { groupKey, isSameSummary, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 
@@ -153,6 +154,8 @@ type List = (string | number | boolean | null)[];
 export class Writes {
   /** Maps the name of each modified actor to its latest state, or to null if the actor was deleted. */
   readonly #actors = new Map<string, PostgresActor | null>();
+  /** The row of each modified actor before this transaction; null if it did not exist. */
+  readonly #originals = new Map<string, ActorRow | null>();
   readonly #counts = new Map<string, Count>();
   readonly #steps: List = [];
   readonly #garbage: List = [];
@@ -229,13 +232,40 @@ export class Writes {
         rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
       }
     }
-    for (const { type, summary, count, value, status, version } of this.#counts.values())
+    for (const { type, summary, count, value, status, version, stamp = '' } of this.#counts.values())
       if (count !== 0)
-        counts.push(type, summary, shard, count, toText(value), toText(status), toText(version));
+        counts.push(
+          type,
+          summary,
+          shard,
+          count,
+          toText(value),
+          toText(status),
+          toText(version),
+          toText(stamp),
+        );
     const messages = [this.#sent, this.#taken, this.#kept, this.#discarded];
-    return [rows, deleted, counts, this.#steps, this.#garbage, this.#requests, ...messages].map((list) =>
-      list.length === 0 ? null : list.join(SEPARATOR),
-    );
+    return [
+      rows,
+      deleted,
+      counts,
+      this.#steps,
+      this.#garbage,
+      this.#requests,
+      ...messages,
+      ...this.#listEntries(),
+    ].map((list) => (list.length === 0 ? null : list.join(SEPARATOR)));
+  }
+
+  /** Returns the index entries that the transaction removes, and those that it adds. */
+  #listEntries(): readonly [removed: List, added: List] {
+    const lists: [List, List] = [[], []];
+    for (const [name, actor] of this.#actors) {
+      const { removed, added } = diffEntries(name, this.#originals.get(name) ?? null, actor?.row ?? null);
+      lists[0].push(...removed.map(toText));
+      lists[1].push(...added.map(toText));
+    }
+    return lists;
   }
 
   #advance(
@@ -245,7 +275,7 @@ export class Writes {
     before: PostgresActor | null,
   ): PostgresActor {
     const [now, was] = [summaryOf(row), before?.summary];
-    const isAlike = was?.value === now.value && was.status === now.status && was.version === now.version;
+    const isAlike = was !== undefined && isSameSummary(was, now);
     const summary = isAlike ? was : now;
     const key = isAlike ? (before as PostgresActor).key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
@@ -275,6 +305,7 @@ export class Writes {
   }
 
   #put(name: string, before: PostgresActor | null, after: PostgresActor | null): void {
+    if (!this.#actors.has(name)) this.#originals.set(name, before?.row ?? null);
     this.#actors.set(name, after);
     if (before?.key === after?.key) return;
     for (const [actor, by] of [

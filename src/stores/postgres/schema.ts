@@ -128,7 +128,8 @@ create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
 create index on actor_rows (partition) where needs_recovery;
 
--- The number of actors with a type, a state value, a status and a version. Each worker counts in a shard of its own.
+-- The number of actors with a type, a state value, a status, a version and a stamp of indexed fields. Each worker
+-- counts in a shard of its own.
 create table summaries (
   type text collate "C",
   summary text collate "C",
@@ -137,8 +138,12 @@ create table summaries (
   value text not null,
   status text not null,
   version text not null,
+  stamp text not null,
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
+
+-- The entries of meta.indexes. See src/protocol/index-entries.ts.
+create table index_entries (entry text collate "C" primary key);
 
 -- The steps of all actors, for histories and streams. The deletion of an actor is a step with the number -1.
 create table steps (
@@ -225,7 +230,7 @@ create function awaits_leases() returns boolean ${WRITES} as $$ begin
 end $$;
 
 create function abort_restore() returns void ${WRITES} as $$ begin
-  truncate actor_rows, summaries, steps, garbage, requests, outbox;
+  truncate actor_rows, summaries, index_entries, steps, garbage, requests, outbox;
   update store set restore_time = null, restore_parts = -1 where is_one;
 end $$;
 
@@ -342,6 +347,8 @@ const LISTS = [
   'taken',
   'kept',
   'discarded',
+  'old_entries',
+  'new_entries',
 ];
 const LIST_ARGUMENTS = LISTS.map((list) => `${list} text`).join(', ');
 
@@ -383,9 +390,16 @@ begin
   end if;
   if counts is not null then
     fields := ${split('counts')};
-    insert into summaries (type, summary, shard, count, value, status, version)
-    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?')}
+    insert into summaries (type, summary, shard, count, value, status, version, stamp)
+    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?, ?')}
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
+  end if;
+  if old_entries is not null then
+    fields := ${split('old_entries')};
+    delete from index_entries where entry = any(fields);
+  end if;
+  if new_entries is not null then
+    insert into index_entries select unnest(${split('new_entries')});
   end if;
   if new_steps is not null then
     fields := ${split('new_steps')};
@@ -709,6 +723,7 @@ create view actors as
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
     snapshot -> 'output' as output,
     as_jsonb(nullif(details, '')) ->> 'version' as version,
+    coalesce(as_jsonb(nullif(details, '')) -> 'fields', '{}') as fields,
     to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
     to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
     index

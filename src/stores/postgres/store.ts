@@ -1,7 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import {
   type ActorChange,
-  type ActorSummary,
   bytesOf,
   type MailboxCounts,
   type MessageQuery,
@@ -15,6 +14,7 @@ import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { decodeGroup, type Group, SELECT_GROUPS } from './lookups.ts';
 import {
   type ActorColumns,
   decodeActor,
@@ -142,6 +142,8 @@ export class PostgresStore implements ActorStore {
   #isFetchDue = false;
   readonly #messageReads: MessageRead[] = [];
   #adoptions = 0;
+  /** Gives each repeated `find` a timer of its own. */
+  #retries = 0;
   /** The clients whose highest request number has yet to be loaded from the database, by client id. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
   /**
@@ -299,24 +301,19 @@ export class PostgresStore implements ActorStore {
     });
   }
 
-  active(...given: Parameters<ActorStore['active']>): void {
+  find(...given: Parameters<ActorStore['find']>): void {
     const [type, select, after, limit, done] = given;
     const session = this.#session;
-    const groupsText = `
-      select summary, value, status, version from $schema.summaries
-      where type = $1 and status = 'active' group by summary, value, status, version having sum(count) > 0`;
     const namesText = `
       select a.name from unnest($1::text[]) g (summary), lateral (
         select name from $schema.actor_rows
         where summary = g.summary collate "C" and name > $2 and partition = any($3) order by name limit $4) a
       order by a.name limit $4`;
     const find = async () => {
-      type Group = ActorSummary & { readonly summary: string };
-      const groups = await session.database.read<Group>(groupsText, [toText(nameOf(type, ''))]);
+      const groups = await session.database.read<Group>(SELECT_GROUPS, [toText(nameOf(type, ''))]);
       const selected = groups
-        .filter(({ value, status, version }) =>
-          select({ value: fromText(value), status, version: fromText(version) }),
-        )
+        .map(decodeGroup)
+        .filter(select)
         .map(({ summary }) => summary);
       if (selected.length === 0) return [];
       const held = this.#held.map(({ number }) => number);
@@ -324,7 +321,8 @@ export class PostgresStore implements ActorStore {
     };
     session.run(async () => {
       const rows = await session.attempt(find);
-      if (rows === undefined) session.timers.set('active actors', RETRY_MS, () => this.active(...given));
+      if (rows === undefined)
+        session.timers.set(`find ${++this.#retries}`, RETRY_MS, () => this.find(...given));
       else done(rows.map(({ name }) => fromText(name)));
     });
   }

@@ -3,6 +3,7 @@ import {
   type ActorChange,
   type ActorRow,
   type OutboxMessage,
+  readFields,
   summaryOf,
 } from '../../../machines/durable/changes.ts';
 import type { Outcome } from '../../../machines/operations.ts';
@@ -13,7 +14,8 @@ import {
   type FoundActor,
   matchesFilter,
 } from '../../actors/actor-service.ts';
-import type { ActorTypes } from '../../actors/actor-types.ts';
+import type { ActorType, ActorTypes } from '../../actors/actor-types.ts';
+import { requireFilled, selectCurrentFields } from '../../actors/indexes.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../../actors/record.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
 import type { ActorGroup, ActorTables } from '../../replica/raft/actor-tables.ts';
@@ -90,18 +92,34 @@ export class NodeActors {
     after: string | null,
     limit: number,
   ): Iterable<FoundActor & { readonly row: ActorRow }> {
-    const { state, status, version, beforeMs } = filter;
-    const groups = () => this.#groups(type, filter);
-    const found =
-      beforeMs === undefined
-        ? this.#tables
-            .ids(nameOf(type, ''), (state ?? status ?? version) === undefined ? null : groups(), after, limit)
-            .map((id) => ({ id, position: id }))
-        : this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
-    for (const { id, position } of found) {
+    const actorType = this.types.get(type) as ActorType;
+    for (const { id, position } of this.#find(actorType, filter, after, limit)) {
       const { row, index, sinceMs } = this.#tables.get(nameOf(type, id)) as StoredActor;
-      yield { actor: { id, ...describeSummary(summaryOf(row), sinceMs), index }, row, position };
+      const summary = summaryOf(row);
+      const fields = selectCurrentFields(actorType.indexes, summary, readFields(row.details));
+      yield { actor: { id, ...describeSummary(summary, sinceMs), index, fields }, row, position };
     }
+  }
+
+  #find(
+    type: ActorType,
+    filter: ActorFilter,
+    after: string | null,
+    limit: number,
+  ): readonly { readonly id: string; readonly position: string }[] {
+    const { state, status, version, beforeMs, where = [] } = filter;
+    const prefix = nameOf(type.name, '');
+    const groups = () => this.#groups(type.name, filter);
+    const byId = (id: string) => ({ id, position: id });
+    if (where[0] !== undefined) {
+      const names = where.map(({ name }) => name);
+      requireFilled(type, names, this.#tables.groups(prefix));
+      return this.#tables.idsWhere(prefix, where[0], groups(), after, limit).map(byId);
+    }
+    if (beforeMs !== undefined)
+      return this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
+    const isFiltered = (state ?? status ?? version) !== undefined;
+    return this.#tables.ids(prefix, isFiltered ? groups() : null, after, limit).map(byId);
   }
 
   /**

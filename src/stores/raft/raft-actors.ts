@@ -315,10 +315,10 @@ export class RaftActors implements ActorHooks {
         if (this.delaysTimers()) return done([], nowMs + TIMER_DELAY_MS);
         unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position))));
       },
-      active: (type, select, after, limit, done) =>
+      find: (type, select, after, limit, done) =>
         unlessDamaged(() => {
           const prefix = nameOf(type, '');
-          const groups = tables.groups(prefix).filter((group) => group.status === 'active' && select(group));
+          const groups = tables.groups(prefix).filter(select);
           done(tables.ids(prefix, groups, after && splitName(after)[1], limit).map((id) => prefix + id));
         }),
       finished: (type, beforeMs, limit, done) =>

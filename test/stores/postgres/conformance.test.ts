@@ -4,6 +4,7 @@ import { hasPostgres } from '../../support/postgres.ts';
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
 const FILES = [
   'server/history-and-lists',
+  'server/indexes',
   'server/repairs',
   'server/idempotency-keys',
   'server/undelivered',

@@ -52,6 +52,27 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
     await expect(alone.send('cart', cartId, write(2))).rejects.toMatchObject({ status: 409 });
   });
 
+  it('say that a new index is being filled for as long as a worker without it owns actors', async () => {
+    const { store, storeSchema } = await newSchema();
+    const indexes = { value: ({ context }: { context: { value: number } }) => context.value };
+    const indexed = createMachine({ ...(register.config as object), meta: { indexes } });
+    const old = await worker({ store, storeSchema, actors: { register } });
+    await Promise.all(range(20).map((id) => old.send('register', String(id), write(7))));
+    const next = await worker({ store, storeSchema, actors: { register: indexed } });
+    const client = connect([next.url], { deadlineMs: 60_000 });
+    onTestFinished(() => client.close());
+    const find = () =>
+      client.actors('register', { where: { value: 7 } }).then(({ length }) => length, String);
+    await expect
+      .poll(find, PATIENT)
+      .toMatch(/after 1 attempt: 503 the index value of register is being filled \([1-9]\d% done\)/);
+    await expect
+      .poll(async () => (await fetch(`${old.url}/actors/register?where.value=7`)).status, PATIENT)
+      .toBe(503);
+    await old.stop();
+    await expect.poll(find, PATIENT).toBe(20);
+  });
+
   it('answer 503 for an event that their machine does not know, and apply it after the deploy', async () => {
     const { store, storeSchema } = await newSchema();
     const door = (on: object, more = {}) =>

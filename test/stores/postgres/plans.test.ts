@@ -19,7 +19,7 @@ const CALLS = [
   "read_actors('{1}', '{1}', 5, 9)",
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
-  "write(1, null, '9', null, null, null, null, null, '9', '8', E'3\\x01,undelivered')",
+  "write(1, null, '9', null, null, null, null, null, '9', '8', E'3\\x01,undelivered', '9', null)",
 ];
 const MAX_PAGES = 60;
 
@@ -27,6 +27,7 @@ const fill = (first: number, last: number) =>
   [
     "actor_rows select i, 0, 0, 1, 1, i, i % 4, false, name, 's', '{}', ''",
     "steps select i, 0, 0, name, '', '', ''",
+    'index_entries select name',
     "requests select 1, 1, 1, now(), name, null, ''",
     "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400)",
   ]
@@ -43,7 +44,7 @@ it.skipIf(!hasPostgres).each([0, 3])('plans that are made for %i rows fit large 
   onTestFinished(() => client.end());
   await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
     ${MIGRATIONS.join().replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
-  await client.query('vacuum analyze actor_rows, steps, requests, outbox');
+  await client.query('vacuum analyze actor_rows, steps, index_entries, requests, outbox');
   // Autovacuum cannot see the rows of an open transaction.
   await client.query('begin');
   for (const call of CALLS) await client.query(`select * from ${call}`);

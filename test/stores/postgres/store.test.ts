@@ -172,6 +172,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
           context: { value: { total: 5 } },
           output: null,
           version: null,
+          fields: {},
           since: expect.any(Date),
           next_timer: null,
           index: `${index}`,

@@ -1,0 +1,89 @@
+import { type ActorSummary, FIELDS_END, readFields } from '../../../machines/durable/changes.ts';
+import {
+  type ActorFilter,
+  type ActorService,
+  describeSummary,
+  matchesFilter,
+  PAGE_CHARACTERS,
+} from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/actor-types.ts';
+import { requireFilled, selectCurrentFields } from '../../actors/indexes.ts';
+import { nameOf } from '../../actors/record.ts';
+import { type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
+import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
+
+/** Finds actors by the fields of `meta.indexes`, in the table `index_entries`. */
+
+export type Group = ActorSummary & { readonly summary: string; readonly count: number };
+export type Select = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>;
+
+/** Selects the groups of the actor type `$1`. Decode each with `decodeGroup`. */
+export const SELECT_GROUPS = `
+  select summary, value, status, version, stamp, sum(count) as count from $schema.summaries
+  where type = $1 group by summary, value, status, version, stamp having sum(count) > 0 order by summary`;
+
+/** The beginning of `details`, as far as `readFields` needs it. */
+export const FIELDS_COLUMN = `left(details, strpos(details, '${FIELDS_END}') + ${FIELDS_END.length - 1})`;
+
+export function decodeGroup(row: Group): Group {
+  return { ...row, value: fromText(row.value), version: fromText(row.version) };
+}
+
+// The first row has the groups, so that they come from the same snapshot as the entries. Its other columns are null if
+// no actor matches. An entry of the group G is below the text "G0", because "0" follows "/".
+const LOOKUP = `
+  with page as (
+    select e.id from unnest($2::text[]) g (prefix), lateral (
+      select substr(entry, length(g.prefix) + 2) as id from $schema.index_entries
+      where entry > g.prefix || '/' || $3 and entry < g.prefix || '0' order by entry limit $4) e
+    order by e.id limit $4),
+  found as (
+    select a.*, not $5 or coalesce(sum(octet_length(view) + octet_length(details)) over (
+      order by name rows between unbounded preceding and 1 preceding), 0) <= ${PAGE_CHARACTERS} as fits
+    from page, lateral (select * from $schema.actor_rows where name = $1 || page.id offset 0) a)
+  select name, index, since_ms, summary, due_ms, needs_recovery, fits, ${FIELDS_COLUMN} as fields,
+    case when $5 and fits then view end as view, case when $5 and fits then details end as details,
+    case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
+  from (select) one left join found on true order by name`;
+
+type Row = ActorColumns & {
+  readonly fits: boolean | null;
+  readonly fields: string;
+  readonly groups: readonly Group[] | null;
+};
+
+/**
+ * Lists the actors that match the first condition of `filter.where`.
+ * @param expected the groups that matched the filter a moment ago
+ * @throws HttpError 503 if an index is being filled
+ */
+export async function lookUp(
+  query: Select,
+  type: ActorType,
+  filter: ActorFilter & { readonly where: readonly FieldCondition[] },
+  { after, limit, withRows }: Parameters<ActorService['list']>[2],
+  expected: readonly Group[],
+): ReturnType<ActorService['list']> {
+  const prefix = nameOf(type.name, '');
+  const field = fieldPrefix(prefix, filter.where[0] as FieldCondition);
+  const prefixes = expected.map(({ summary }) => field + summary);
+  const rows = await query<Row>(LOOKUP, toText(prefix), prefixes, toText(after ?? ''), limit + 1, withRows);
+  const groups = (rows[0]?.groups ?? []).map(decodeGroup);
+  const names = filter.where.map(({ name }) => name);
+  requireFilled(type, names, groups);
+  const summaries = new Map(expected.map((group) => [group.summary, group]));
+  // A match may have just moved into a new group, whose entries the query has not read.
+  const missed = groups.filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
+  if (missed.length > 0)
+    return lookUp(query, type, filter, { after, limit, withRows }, [...expected, ...missed]);
+  const found = rows.filter(({ fits }) => fits !== null);
+  const page = found.slice(0, limit).filter(({ fits }) => fits);
+  const items = page.map((columns) => {
+    const id = fromText(columns.name).slice(prefix.length);
+    const group = summaries.get(columns.summary) as Group;
+    const fields = selectCurrentFields(type.indexes, group, readFields(fromText(columns.fields)));
+    const actor = { id, ...describeSummary(group, columns.since_ms), index: columns.index, fields };
+    return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
+  });
+  return { items, hasMore: found.length > page.length, index: 0 };
+}
