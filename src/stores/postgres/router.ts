@@ -8,6 +8,7 @@ import {
   type Outcome,
 } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
+import { ForwardedRequests } from '../../actors/forwarded-requests.ts';
 import type { Owner } from '../../actors/owner.ts';
 import type { Reply } from '../../actors/owner-idempotency.ts';
 import { START_SHARE } from '../../actors/ports.ts';
@@ -55,6 +56,8 @@ type Call = {
    * The number of delivery attempts that may have taken effect. Attempts known to have been rejected are not counted.
    */
   copies: number;
+  /** The worker processes that have got a copy. */
+  readonly receivers: Set<string>;
 };
 
 /**
@@ -84,6 +87,7 @@ export class Router {
   readonly #calls = new TransientMap<number, Call>();
   /** Maps each pending request that another worker has forwarded here to the name of its target actor. */
   readonly #served = new TransientMap<{ readonly from: string; readonly number: number }, string>();
+  readonly #copies = new ForwardedRequests();
   /** The name of the worker process that owns each partition, indexed by partition number. */
   #routes: readonly (string | undefined)[] = [];
   #connected: ReadonlySet<string> = new Set();
@@ -127,6 +131,7 @@ export class Router {
         at: null,
         sentMs: 0,
         copies: 0,
+        receivers: new Set(),
       };
       this.#calls.set(number, call);
       this.#dispatch(call);
@@ -158,6 +163,7 @@ export class Router {
     if (owner !== null && this.#worker.holds(name)) {
       call.at = this.#own;
       call.copies += 1;
+      call.receivers.add(this.#own);
       const reply: Reply = (outcome, index) => this.#end(number, outcome, index);
       return submit(owner, op, call.forwardKey, reply, startWithinMs);
     }
@@ -168,6 +174,7 @@ export class Router {
     call.forwardKey ??= { clientId: `${this.#own}\n`, number, ackedBelow: this.#ackedBelow };
     call.sentMs = monotonicMs();
     call.copies += 1;
+    call.receivers.add(call.at);
     this.#send(call.at, { type: 'request', number, op, startWithinMs, forwardKey: call.forwardKey });
   }
 
@@ -179,11 +186,13 @@ export class Router {
     const { owner } = this.#worker;
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
     const request = { from, number };
-    this.#served.set(request, name);
-    const reply: Reply = (outcome, index) => {
+    const forwarded = { sender: from, number, floor: forwardKey.ackedBelow };
+    const reply = this.#copies.admit(forwarded, (outcome, index) => {
       this.#served.delete(request);
       this.#send(from, { type: 'answer', number, outcome, index });
-    };
+    });
+    if (reply === null) return;
+    this.#served.set(request, name);
     submit(owner, op, forwardKey, reply, startWithinMs);
   }
 
@@ -202,11 +211,12 @@ export class Router {
 
   #end(number: number, outcome: Outcome, index: number | null): void {
     const call = this.#calls.get(number);
-    // A "temporarily unavailable" error leaves no idempotency record, so if the request was sent more than once,
-    // another attempt may still succeed. In that case report a timeout, which tells the client that the outcome is
+    // A "temporarily unavailable" error leaves no idempotency record. Its worker refuses all further copies, but a copy
+    // at another worker may still succeed. In that case report a timeout, which tells the client that the outcome is
     // unknown.
+    const hasOtherCopy = call?.copies !== 1 && call?.receivers.size !== 1;
     const isInDoubt =
-      outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable && call?.copies !== 1;
+      outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable && hasOtherCopy;
     call?.resolve({
       outcome: isInDoubt && index !== null ? { ...outcome, code: ERROR.timeout } : outcome,
       index,
@@ -239,6 +249,7 @@ export class Router {
   }
 
   #onAbandoned(inDoubt: ReadonlySet<string>): void {
+    this.#copies.abandon();
     for (const request of this.#served.keys()) {
       if (!inDoubt.has(this.#served.get(request) as string))
         this.#send(request.from, { type: 'moved', number: request.number });

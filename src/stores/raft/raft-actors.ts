@@ -11,6 +11,7 @@ import {
 import type { Entry, OwnerRequest } from '../../../machines/raft/events.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import { DueTimers } from '../../actors/due-timers.ts';
+import { ForwardedRequests } from '../../actors/forwarded-requests.ts';
 import { Owner } from '../../actors/owner.ts';
 import { type Backlog, type OwnerHost, START_SHARE } from '../../actors/ports.ts';
 import {
@@ -31,7 +32,6 @@ import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
 import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
-import { ForwardedRequests, type TimedRequest } from './forwarded-requests.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further
@@ -39,6 +39,9 @@ import { ForwardedRequests, type TimedRequest } from './forwarded-requests.ts';
  */
 const MAX_EARLY = 20_000;
 const TIMER_DELAY_MS = 500;
+
+/** A request, and the wall-clock time by which its step must start. */
+type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
 
 /** The state that this node keeps while it runs the actors as the leader of one term. */
 type Ownership = {
@@ -254,7 +257,8 @@ export class RaftActors implements ActorHooks {
   #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
     for (const { request, startByMs } of timed) {
       const { origin, number, op } = request;
-      const reply = requests.admit(request, (outcome, index) =>
+      const forwarded = { sender: `${origin.node} ${origin.incarnation}`, number, floor: origin.floor };
+      const reply = requests.admit(forwarded, (outcome, index) =>
         this.#results.push({ origin, number, index, outcome }),
       );
       if (reply === null) continue;

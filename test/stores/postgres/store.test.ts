@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { ERROR } from '../../../machines/operations.ts';
 import { Owner } from '../../../src/actors/owner.ts';
+import type { Reply } from '../../../src/actors/owner-idempotency.ts';
 import { buildDeployError } from '../../../src/actors/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { backupStore } from '../../../src/stores/postgres/backup.ts';
@@ -82,6 +83,35 @@ it.each([
   });
   router.receive([{ text, bytes: text.length }], 'a');
   expect((await answer).outcome).toMatchObject({ code });
+});
+
+it('runs no copy of a forwarded request after its refusal, so the client gets the definite error', async () => {
+  const replies: Reply[] = [];
+  const owner = { request: (_op: unknown, _key: unknown, reply: Reply) => replies.push(reply) };
+  const events = new Subject<WorkerEvent>();
+  const sender = new Router('a', { events, owner: null } as never, null as never);
+  const receiver = new Router(
+    'b',
+    { events: new Subject(), owner, holds: () => true } as never,
+    null as never,
+  );
+  const copies: string[] = [];
+  const deliver = (to: Router, from: string, text: string) =>
+    to.receive([{ text, bytes: text.length }], from);
+  const peers = () => [{ id: 'b', isConnected: true }];
+  sender.transport = { send: (_to: string, text: string) => copies.push(text), keep() {}, peers } as never;
+  receiver.transport = { send: (_to: string, text: string) => deliver(sender, 'b', text), peers } as never;
+  onTestFinished(() => sender.close());
+  onTestFinished(() => receiver.close());
+  const topology = { sessions: [{ session: 'b', process: 'b' }], owners: Array(256).fill('b') };
+  events.next({ type: 'topology', topology: topology as never });
+  const answer = sender.request({ type: 'create', actor: 'slow', id: '1' });
+  await expect.poll(() => copies.length, PATIENT).toBeGreaterThan(1);
+  deliver(receiver, 'a', copies[0] as string);
+  replies[0]?.({ type: 'error', code: ERROR.temporarilyUnavailable, text: 'send fewer', isBusy: true }, 1);
+  deliver(receiver, 'a', copies[1] as string);
+  expect(replies).toHaveLength(1);
+  expect((await answer).outcome).toMatchObject({ code: ERROR.temporarilyUnavailable, isBusy: true });
 });
 
 describe.skipIf(!hasPostgres)('a worker', () => {

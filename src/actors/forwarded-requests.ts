@@ -1,28 +1,26 @@
-import { ERROR, type Outcome } from '../../../machines/operations.ts';
-import type { OwnerRequest } from '../../../machines/raft/events.ts';
-import type { Reply } from '../../actors/owner-idempotency.ts';
-import { TransientMap } from '../../util/transient-map.ts';
+import { ERROR, type Outcome } from '../../machines/operations.ts';
+import { TransientMap } from '../util/transient-map.ts';
+import type { Reply } from './owner-idempotency.ts';
 
-/** A request, and the wall-clock time by which its step must start. */
-export type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
+/** Identifies a forwarded request. `sender` names one run of a node, which has answered its requests below `floor`. */
+export type Forwarded = { readonly sender: string; readonly number: number; readonly floor: number };
 
-/** The requests of one run of a node. Those numbered below `floor` have been answered. */
 type Sender = {
   floor: number;
-  readonly open: TransientMap<number, true>;
+  open: TransientMap<number, true>;
   readonly refused: Map<number, { readonly outcome: Outcome; readonly index: number }>;
 };
 
 /**
- * Filters the copies of requests that nodes forward to the leader again and again. A temporary refusal is in no log, so
- * the leader must remember it: the client has heard that the request was not applied, and a copy may still arrive.
+ * Filters the copies of requests that nodes forward to an owner again and again. A temporary refusal is not stored, so
+ * the owner must remember it: the client has heard that the request was not applied, and a copy may still arrive.
  */
 export class ForwardedRequests {
   readonly #senders = new Map<string, Sender>();
 
   /** Returns the function that takes the request's outcome, or null for a copy that must not run. */
-  admit({ origin, number }: OwnerRequest, reply: Reply): Reply | null {
-    const sender = this.#getSender(`${origin.node} ${origin.incarnation}`, origin.floor);
+  admit({ sender: name, number, floor }: Forwarded, reply: Reply): Reply | null {
+    const sender = this.#getSender(name, floor);
     const refusal = sender.refused.get(number);
     if (refusal !== undefined) reply(refusal.outcome, refusal.index);
     if (refusal !== undefined || number < sender.floor || sender.open.has(number)) return null;
@@ -33,6 +31,11 @@ export class ForwardedRequests {
         sender.refused.set(number, { outcome, index });
       reply(outcome, index);
     };
+  }
+
+  /** Forgets the requests that have no outcome, because their owner has ended. Their next copies may run. */
+  abandon(): void {
+    for (const sender of this.#senders.values()) sender.open = new TransientMap();
   }
 
   #getSender(name: string, floor: number): Sender {
