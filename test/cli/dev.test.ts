@@ -1,7 +1,9 @@
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { NodeProcess } from '../end-to-end/node-process.ts';
 import { SOAK } from '../support/more.ts';
 
@@ -29,12 +31,13 @@ function project() {
     writeFileSync(join(folder, 'draft'), text);
     renameSync(join(folder, 'draft'), join(folder, name));
   };
-  const start = (file: string) => {
+  const start = (file: string, ...flags: string[]) => {
     const dev = new NodeProcess([
       'dev',
       join(folder, file),
       '--http=127.0.0.1:0',
       `--data-dir=${folder}/data`,
+      ...flags,
     ]);
     let output = '';
     dev.child.stdout.on('data', (text) => (output += text));
@@ -125,4 +128,49 @@ it.runIf(SOAK)('exits with 2 if there is no old code that could run on', async (
   const { dev } = start('counter.ts');
   expect(await dev.exit()).toBe(2);
   expect(dev.log).toContain('imports "./absent.ts", which was not found; correct the import');
+});
+
+it('lets a debugger hold a step and a promise for longer than their deadlines', async ({ skip }) => {
+  const { save, start } = project();
+  save(
+    'job.mjs',
+    `import { createMachine, fromPromise } from 'xstate';
+    function plan() { debugger; }
+    async function work() { await null; debugger; }
+    export const job = createMachine({
+      id: 'job',
+      initial: 'waiting',
+      states: {
+        waiting: { after: { 1: { target: 'working', actions: plan } } },
+        working: { invoke: { src: fromPromise(work), onDone: 'over' } },
+        over: {},
+      },
+    });`,
+  );
+  const { dev, output } = start('job.mjs', '--inspect');
+  const [, address] = await vi.waitUntil(() => /(ws:\/\/\S+)|already in use/.exec(dev.log), PATIENT);
+  if (address === undefined) return skip('another process has the port of the inspector');
+  const [, url] = await vi.waitUntil(() => /Console +(\S+)\/ui\//.exec(output()), PATIENT);
+  const socket = new WebSocket(address);
+  const post = (method: string) => socket.send(JSON.stringify({ id: 1, method }));
+  const pausedIn: string[] = [];
+  socket.on('message', (data) => {
+    const { method, params } = JSON.parse(String(data));
+    if (method !== 'Debugger.paused') return;
+    pausedIn.push(params.callFrames[0].functionName);
+    setTimeout(() => post('Debugger.resume'), pausedIn.length === 1 ? 2000 : 6500);
+  });
+  await once(socket, 'open');
+  post('Debugger.enable');
+  await once(socket, 'message');
+  await fetch(`${url}/actors/job/a`, { method: 'PUT', body: '{}' });
+  const read = async () => (await (await fetch(`${url}/actors/job/a`)).json()) as { [field: string]: string };
+  await vi.waitUntil(() => read().then(({ value, status }) => value === 'over' || status === 'error'), {
+    ...PATIENT,
+    interval: 500,
+  });
+  expect(await read()).toMatchObject({ value: 'over' });
+  expect(pausedIn).toEqual(['plan', 'work']);
+  expect(dev.log).not.toContain('executor restarts');
+  socket.close();
 });
