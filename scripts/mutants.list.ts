@@ -1443,10 +1443,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'executor: a leader runs a copy of a request that it has refused for now',
-    file: 'src/stores/raft/forwarded-requests.ts',
+    file: 'src/actors/forwarded-requests.ts',
     search: 'sender.refused.set(number, { outcome, index });',
     replace: 'sender.refused.clear();',
-    test: 'test/stores/raft/forwarded-requests.test.ts',
+    test: 'test/actors/forwarded-requests.test.ts',
     title: 'refusal',
   },
   {

@@ -11,6 +11,7 @@ import { chartActions } from '../chart.ts';
 
 /** A piece of the user's code, and the actor for which it runs. */
 export type Task = {
+  /** Empty for a call, such as that of a schema. */
   readonly actor: string;
   /** The id of the step or call; 0 for an invocation. */
   readonly id: number;
@@ -79,9 +80,10 @@ function findCulprit({ suspects }: ExecutorContext, { suspect, isCertain }: Endi
   return isCertain || suspects.some((one) => isSame(one, suspect)) ? suspect : null;
 }
 
+/** Compares actors and not steps, because the result of an invocation is a new step after each restart. */
 function isSame(a: Ending['suspect'], b: Ending['suspect']): boolean {
   if (a === null || b === null || a === 'module' || b === 'module') return a === b;
-  return a.actor === b.actor && a.id === b.id;
+  return a.actor === b.actor && (a.actor !== '' || a.id === b.id);
 }
 
 function rememberSuspect(context: ExecutorContext, ending: Ending): Partial<ExecutorContext> {

@@ -1,6 +1,12 @@
 import { ERROR } from '../../machines/operations.ts';
 import type { Loss } from './executor/executor.ts';
-import type { JobCause, StepOrder, StepReport, Turn } from './executor/protocol.ts';
+import {
+  type JobCause,
+  LOST_EVENT,
+  type StepOrder,
+  type StepReport,
+  type Turn,
+} from './executor/protocol.ts';
 import { createIdleContext } from './live-actor.ts';
 import type { Outbox } from './outbox.ts';
 import type { StepAttempts } from './owner-attempts.ts';
@@ -47,6 +53,8 @@ export class Turns {
   /** Jobs up to this id were created before the previous sweep. */
   #sweptId = 0;
   #isSweepDue = false;
+  /** Jobs up to this id were created before the latest end of an executor. */
+  #lostId = 0;
 
   constructor(host: TurnsHost) {
     this.#host = host;
@@ -104,12 +112,13 @@ export class Turns {
    * @returns whether the culprit was one of the running steps, which now fails
    */
   onLoss({ culprit, ending }: Loss): boolean {
-    const { queue } = this.#host;
+    const { queue, executor } = this.#host;
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
     const id = typeof culprit === 'object' ? culprit?.id : undefined;
     const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
     const wasAbandoned = (this.#batch ?? []).some(({ turn }) => turn.steps.some((order) => order.id === id));
     this.#batch = null;
+    this.#lostId = executor.createId();
     if (guilty !== undefined) guilty.fault = { reason: ending.reason, stack: ending.stack };
     for (const { actor } of batch) actor.running = 0;
     queue.returnTurns(batch.map(({ actor }) => actor));
@@ -210,11 +219,11 @@ export class Turns {
     return { actor, turn: { name, epoch, row, steps }, jobs: queue.slice(0, steps.length) };
   }
 
-  #canFollow({ actor, cause, request, isRepeat }: Job): boolean {
+  #canFollow({ id, actor, cause, request, isRepeat }: Job): boolean {
     if (isRepeat) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
     if (cause.type === 'send') return request?.storedResult === null && request.ifIndex === undefined;
-    return cause.type === 'invocation';
+    return cause.type === 'invocation' && id > this.#lostId;
   }
 
   /**
@@ -242,8 +251,11 @@ export class Turns {
   /** Decides what a job is in the actor's present state. It has a result at once unless it needs the executor. */
   #decide(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
     const { types, outbox, wallMs } = this.#host;
-    const { actor, request, cause } = job;
+    const { actor, request } = job;
     const { name, row = null, index } = actor;
+    const cause = this.#getCause(job);
+    // The job was still loading its actor when the executor ended. Its invocation starts again.
+    if (cause !== job.cause && job.fault === null) return { cause, result: {} };
     if (request !== undefined && request.storedResult !== null) return { cause, result: {} };
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
       const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
@@ -263,6 +275,11 @@ export class Turns {
     if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')
       return { cause: given };
     return { cause: given, result: step(types, name, row, { type: given.type }, NO_CONTEXT) };
+  }
+
+  /** Each executor numbers its events anew, so the number of a lost event must not reach the next one. */
+  #getCause({ id, cause }: Job): JobCause | Edit {
+    return cause.type === 'invocation' && id <= this.#lostId ? { ...cause, eventId: LOST_EVENT } : cause;
   }
 
   /** Returns what identifies the job's step if an earlier owner may have begun it, and otherwise null. */
@@ -351,7 +368,7 @@ export class Turns {
       const result = resultOf(job, position - removed.size);
       if (result === null) continue;
       removed.add(job);
-      this.#host.complete(job, job.cause, result);
+      this.#host.complete(job, this.#getCause(job), result);
     }
     if (removed.size > 0) actor.queue = actor.queue.filter((job) => !removed.has(job));
   }

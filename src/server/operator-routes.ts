@@ -34,6 +34,8 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
       GET: async () => {
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
+        const { problem } = routes.actors.executor;
+        if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
         // Load balancers do not wait long for a readiness probe.
         const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);

@@ -318,6 +318,7 @@ function addWorkerRoutes(routes: RouteContext, parts: Parts): void {
   };
   const ready = () => {
     if (routes.closing.aborted || worker.isStopping) throw unavailable('this node is shutting down');
+    if (parts.executor.problem !== null) throw unavailable(parts.executor.problem);
     if (!worker.hasLease || worker.outageReason !== null)
       throw unavailable(worker.outageReason ?? 'this worker has no lease');
     return health();

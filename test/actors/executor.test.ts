@@ -1,10 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, sendTo } from 'xstate';
+import type { Task } from '../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../machines/operations.ts';
+import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { CulpritSearch } from '../../src/actors/culprit-search.ts';
+import { Executor, launchInProcess } from '../../src/actors/executor/executor.ts';
+import { NO_SANDBOX } from '../../src/actors/executor/ports.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../src/actors/owner-attempts.ts';
 import { listInvocations, parseDetails } from '../../src/actors/record.ts';
+import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
 /** What an owner does when its executor is slow, is held or ends. `hostile-actors.test.ts` has real processes. */
@@ -89,6 +94,100 @@ describe('the end of an executor', () => {
     expect([owner.readActor('t/a')?.value, calls.length]).toEqual(['paid', 2]);
     expect([answers, steps]).toMatchObject([[{ value: 'idle' }], ['t/b']]);
   });
+
+  /** Actors that store the result of their promise, which is their own name. */
+  function echoes() {
+    const echo = fromPromise(async ({ input }) => input);
+    const machine = createMachine({
+      id: 't',
+      initial: 'asking',
+      states: {
+        asking: {
+          invoke: {
+            src: echo,
+            input: ({ self }) => self.id,
+            onDone: { target: 'over', actions: assign({ heard: ({ event }) => event.output }) },
+          },
+        },
+        over: {},
+      },
+    });
+    return new MemoryOwner([machine]);
+  }
+
+  it('gives each actor its own result, at whatever moment the executor ends', async () => {
+    const names = ['t/a', 't/b', 't/c'];
+    for (let moment = 0; moment < 15; moment += 1) {
+      const owner = echoes();
+      for (const name of names) owner.begin(name, { type: 'create' });
+      await owner.run(moment);
+      owner.endExecutor();
+      await owner.run(50);
+      expect(
+        names.map((name) => owner.readActor(name)?.context),
+        `after ${moment} ms`,
+      ).toEqual(names.map((heard) => ({ heard })));
+    }
+  });
+});
+
+describe('a step for the result of a promise that ends the executor', () => {
+  it('suspends its actor, although it is a new step each time, and takes no event of another actor', async () => {
+    const listen = fromCallback(({ sendBack }) => sendBack({ type: 'HEARD', text: 'news' }));
+    const machine = createMachine({
+      id: 't',
+      context: { texts: [] },
+      initial: 'idle',
+      states: {
+        idle: { on: { LISTEN: 'listening', ASK: 'asking' } },
+        listening: {
+          invoke: { src: listen },
+          on: {
+            HEARD: { actions: assign({ texts: ({ context, event }) => [...context.texts, event.text] }) },
+          },
+        },
+        asking: { invoke: { src: fromPromise(async () => 1), onDone: { actions: () => endExecutor() } } },
+      },
+    });
+    let running: Task;
+    const as = <T>(task: Task, call: () => T) => {
+      running = task;
+      return call();
+    };
+    const owner = new MemoryOwner([machine], { sandbox: { ...NO_SANDBOX, as } });
+    const endExecutor = () => owner.endExecutor({ suspect: running });
+    const listeners = Array.from({ length: 20 }, (_, at) => `t/${at}`);
+    for (const name of listeners) owner.begin(name, event('LISTEN'));
+    await owner.run(20);
+    owner.begin('t/bad', event('ASK'));
+    await owner.run(200);
+    expect(owner.readActor('t/bad')).toMatchObject({ status: 'error' });
+    expect(owner.notices.filter((text) => text.includes('executor restarts'))).toHaveLength(2);
+    expect(new Set(listeners.flatMap((name) => owner.readActor(name)?.context.texts))).toEqual(
+      new Set(['news']),
+    );
+  });
+});
+
+it('fails a call whose promise never settles', () => {
+  const schedule = new Schedule();
+  const timers = simulatedTimers(schedule, (run) => run());
+  const ports = { timers, defer: (run: () => void) => void schedule.after(0, run) };
+  const calls = { hang: () => new Promise(() => {}) };
+  const host = {
+    ...ports,
+    types: new ActorTypes([]),
+    sandbox: NO_SANDBOX,
+    calls,
+    nowMs: () => 0,
+    wallMs: () => 0,
+  };
+  const results: unknown[] = [];
+  new Executor(launchInProcess(host), ports).call('hang', null, (result) => results.push(result));
+  while (schedule.runNext(29_000));
+  expect(results).toEqual([]);
+  while (schedule.runNext(31_000));
+  expect(results).toEqual([{ failure: 'it has not ended within 30000 ms' }]);
 });
 
 describe('while the executor is held', () => {

@@ -1,7 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { order } from '../../examples/order/order.ts';
@@ -155,6 +157,32 @@ it('runs the machines of a module in another process, with their schemas', async
     components: { schemas: object };
   };
   expect(components.schemas).toHaveProperty(['bystander.event', 'properties', 'to', 'type'], 'string');
+});
+
+it('is not ready while its module fails to load again, and then goes on', async () => {
+  const [actors, flag] = [join(directory, 'flaky.mjs'), join(directory, 'broken')];
+  writeFileSync(
+    actors,
+    `import { existsSync } from 'node:fs';
+    import { createMachine } from '${pathToFileURL(createRequire(import.meta.url).resolve('xstate'))}';
+    const isBroken = () => existsSync(${JSON.stringify(flag)});
+    if (isBroken()) throw new Error('no configuration');
+    setInterval(() => isBroken() && process.exit(1), 20);
+    export const lamp = createMachine({ id: 'lamp', on: { PING: { actions: () => {} } } });`,
+  );
+  const started = await startNode({
+    dataDir: join(directory, 'n1'),
+    http: '127.0.0.1:0',
+    actors,
+    logLevel: 'silent',
+  });
+  node = started as never;
+  const askReady = async () => (await fetch(`${started.url}/ready`)).text();
+  writeFileSync(flag, '');
+  await expect.poll(askReady, { timeout: 100_000 }).toMatch(/the executor cannot start.*no configuration/);
+  rmSync(flag);
+  await expect.poll(askReady, { timeout: 100_000 }).toContain('"role":"leader"');
+  expect(await started.send('lamp', 'a', { type: 'PING' })).toMatchObject({ status: 'active' });
 });
 
 it('shows no step and no invocation the async context of a request', async () => {

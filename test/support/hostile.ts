@@ -1,7 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { EventEmitter } from 'node:events';
+import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createMachine, fromCallback, fromPromise } from 'xstate';
+import { NOTES_FD, WATCHDOG_FD } from '../../src/server/executor/messages.ts';
 
 /** A machine that commits each offence that must harm no other actor. */
 
@@ -26,6 +28,26 @@ async function leak(): Promise<void> {
   }
 }
 
+async function awaitForever(): Promise<void> {
+  for (;;) await null;
+}
+
+/** Applications often end their process on an unhandled rejection. */
+function rejectFatally(): void {
+  process.once('unhandledRejection', function exit() {
+    process.exit(3);
+  });
+  void Promise.reject(new Error('unhandled'));
+}
+
+/** Misuses the executor's channels to its node, and then fails in an ordinary way. */
+async function meddle(): Promise<void> {
+  process.disconnect();
+  for (const fd of [WATCHDOG_FD, NOTES_FD]) writeSync(fd, '{ no JSON\n5\n');
+  await sleep(20);
+  throw new Error('it has meddled');
+}
+
 /** Its listeners run in the async context of this timer, which belongs to no actor. */
 const shared = new EventEmitter().setMaxListeners(0);
 setInterval(() => shared.emit('tick'), 100).unref();
@@ -40,6 +62,10 @@ const states = {
     ]),
   ),
   'promise-heap': promising(leak),
+  'promise-microtasks': promising(awaitForever),
+  'promise-rejection': promising(rejectFatally),
+  'promise-meddle': promising(meddle),
+  'result-signal': { invoke: { src: fromPromise(() => sleep(20)), onDone: { actions: OFFENCES.signal } } },
   'action-loop': { entry: () => void sleep(20).then(loop) },
   'listener-exit': { invoke: { src: fromCallback(() => void shared.on('tick', OFFENCES.exit)) } },
   'callback-flood': {

@@ -53,6 +53,8 @@ type ExecutorOwner = {
 
 type PendingCall = {
   readonly command: Extract<Command, { type: 'call' }>;
+  /** The number of pings before the call. */
+  readonly pings: number;
   done(returned: Returned<unknown>): void;
 };
 
@@ -60,6 +62,8 @@ type PendingCall = {
 export const EXECUTOR_TIMEOUT_MS = 5000;
 /** Further calls fail at once, so that their arguments do not pile up while the executor is held. */
 const MAX_CALLS = 10_000;
+/** A call fails after this long. Otherwise promises that never settle would use up `MAX_CALLS` for good. */
+const CALL_MS = 30_000;
 
 const stepper = createStepper(executorMachine);
 
@@ -87,6 +91,7 @@ export class Executor {
   #isRunning = false;
   #isFlushDue = false;
   #lastId = 0;
+  #pings = 0;
 
   /** @param timeoutMs an executor is killed if it sends no heartbeat for this long */
   constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer'>, timeoutMs = EXECUTOR_TIMEOUT_MS) {
@@ -140,7 +145,7 @@ export class Executor {
     if (this.problem !== null) return done({ failure: this.problem, isLost: true });
     if (this.#calls.size >= MAX_CALLS) return done({ failure: 'too many calls wait', isLost: true });
     const command = { type: 'call', id: this.createId(), method, argument } as const;
-    this.#calls.set(command.id, { command, done: done as PendingCall['done'] });
+    this.#calls.set(command.id, { command, pings: this.#pings, done: done as PendingCall['done'] });
     this.#commands.push(command);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -176,7 +181,7 @@ export class Executor {
     if (effect.type === 'spawn') this.#spawn(effect.reportsTasks);
     else if (effect.type === 'wait')
       this.#timers.set('executor', effect.ticks * TICK_MS, () => this.#tell({ type: 'tick' }));
-    else if (effect.type === 'ping') this.#link?.ping();
+    else if (effect.type === 'ping') this.#ping();
     else if (effect.type === 'resume') this.#resume();
     else if (effect.type === 'kill') this.#link?.kill();
     else if (effect.type === 'recover') this.#recover(effect);
@@ -185,6 +190,15 @@ export class Executor {
       this.#isRunning = false;
       this.#link?.finish();
     }
+  }
+
+  /** Also fails the calls that have waited for too long. */
+  #ping(): void {
+    this.#link?.ping();
+    this.#pings += 1;
+    const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > CALL_MS);
+    for (const { command } of late)
+      this.#return(command.id, { failure: `it has not ended within ${CALL_MS} ms` });
   }
 
   #spawn(reportsTasks: boolean): void {

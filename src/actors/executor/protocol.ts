@@ -13,6 +13,9 @@ import type { Cause, Fault, StepResult } from '../step.ts';
 /** The cause of a step as the node knows it. An event from an invocation can hold any value, so it stays in the executor. */
 export type JobCause = Exclude<Cause, { type: 'invocation' }> | HeldEvent;
 
+/** The `eventId` of an event that an earlier executor has held. No executor uses that number. */
+export const LOST_EVENT = 0;
+
 export type HeldEvent = {
   readonly type: 'invocation';
   readonly from: string | null;

@@ -41,6 +41,8 @@ const node = supervision && new Socket({ fd: supervision.fd });
 let step = { number: 0, ms: 0 };
 /** How long each task has held the thread since the event loop last turned, by its label. */
 const held = new Map<string, number>();
+/** The label of the latest task that was seen. The label between tasks is empty. */
+let latestLabel = '';
 let loopTurns = 0;
 let silentMs = 0;
 let isDebugging = false;
@@ -127,10 +129,20 @@ function watchThread(elapsedMs: number, timeoutMs: number): void {
   loopTurns = board.loopTurns;
   if (loopTurns === 0) return;
   const { label } = board;
-  const ms = (held.get(label) ?? 0) + elapsedMs;
+  const addedMs = elapsedMs + takeGap(label);
+  const ms = (held.get(label) ?? 0) + addedMs;
   held.set(label, ms);
-  if (passesHalf(ms, elapsedMs, timeoutMs)) void debug();
+  if (passesHalf(ms, addedMs, timeoutMs)) void debug();
   if (ms >= timeoutMs) void endHeldProcess(label, timeoutMs);
+}
+
+/** Returns the time without a task since this task was last seen. A chain of microtasks spends half its time so. */
+function takeGap(label: string): number {
+  if (label === '') return 0;
+  const gapMs = label === latestLabel && held.has(label) ? (held.get('') ?? 0) : 0;
+  latestLabel = label;
+  held.delete('');
+  return gapMs;
 }
 
 async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {

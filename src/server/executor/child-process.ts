@@ -120,20 +120,19 @@ export class ExecutorProcess implements Link {
   }
 
   #hearWatchdog(lines: readonly string[]): void {
-    for (const line of lines) {
-      if (line === '') continue;
-      const { reason, stack, label } = JSON.parse(line) as LastWords;
-      this.#ending ??= { reason, stack, suspect: parseLabel(label ?? IDLE), isCertain: true };
+    for (const { reason, stack, label } of parseLines<LastWords>(lines)) {
+      // Code that holds the thread outside of all callbacks belongs to no task.
+      const suspect = label === null ? null : (parseLabel(label) ?? 'module');
+      this.#ending ??= { reason, stack, suspect, isCertain: true };
     }
     if (!this.#hasEnded) this.#listener.onHeartbeat();
   }
 
   #takeNotes(lines: readonly string[]): void {
-    for (const line of lines) {
-      const note = JSON.parse(line) as Note;
+    for (const note of parseLines<Note>(lines)) {
       if ('running' in note) this.#running = note.running;
       else if ('allocating' in note) this.#allocating = note.allocating;
-      else this.#ending ??= note.ending;
+      else if ('ending' in note) this.#ending ??= note.ending;
     }
   }
 
@@ -148,10 +147,11 @@ export class ExecutorProcess implements Link {
       stream.pause();
       void sleep(OUTPUT.restMs).then(() => printSlowly(lines));
     };
-    readLines(stream, (lines) => {
+    const take = (lines: string[]) => {
       this.#isOutOfMemory ||= lines.some((text) => /^FATAL ERROR: .*out of memory/.test(text));
       printSlowly(lines);
-    });
+    };
+    readLines(stream, take, (text) => this.#listener.onOutput(`${name} of the executor: ${text}`, 'stderr'));
   }
 
   #end(reason: string): void {
@@ -171,8 +171,20 @@ export class ExecutorProcess implements Link {
   }
 }
 
-function readLines(stream: Readable, take: (lines: string[]) => void): void {
-  const splitter = createLineSplitter({ limitBytes: MAX_LINE_BYTES, warn() {} });
+/** Skips all lines but JSON objects, because the user's code can write to a wrong file descriptor. */
+function parseLines<T extends object>(lines: readonly string[]): readonly T[] {
+  return lines.flatMap((line) => {
+    try {
+      return line.startsWith('{') ? [JSON.parse(line) as T] : [];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** @param warn called for each line that is too long, or is no text */
+function readLines(stream: Readable, take: (lines: string[]) => void, warn = (_text: string) => {}): void {
+  const splitter = createLineSplitter({ limitBytes: MAX_LINE_BYTES, warn });
   stream.on('data', (chunk) => take(splitter.push(chunk).map(({ text }) => text)));
   stream.on('end', () => take(splitter.end().map(({ text }) => text)));
   // A write to a process that has ended fails. Its exit is reported anyway.

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { ActorTracer } from '../../actors/actor-monitor.ts';
 import { ActorTypes } from '../../actors/actor-types.ts';
 import { Runner } from '../../actors/executor/runner.ts';
-import { openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
+import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { tuneHeap } from '../../host/heap.ts';
 import { isUsageError } from '../../util/usage.ts';
@@ -35,12 +35,14 @@ const sendToNode = (process.send as NonNullable<typeof process.send>).bind(proce
 const send = (message: FromExecutor) => void sendToNode(message);
 const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();
-const ignoreSignal = () => {};
+const ignore = () => {};
 
 // Libraries take `process.send` for a sign that their own parent listens.
 Reflect.deleteProperty(process, 'send');
+// Without its channel this process would get no more steps, while its watchdog still answers the node.
+process.disconnect = ignore;
 // A service manager may signal all processes of a node. The node ends this one when its promises have finished.
-process.on('SIGTERM', ignoreSignal).on('SIGINT', ignoreSignal);
+process.on('SIGTERM', ignore).on('SIGINT', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
 startWatchdog({ fd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
@@ -79,7 +81,9 @@ function serve(types: ActorTypes): void {
     const { stack } = new Error();
     const frames = stack?.replace(/^.*?at process\.exit [^\n]*/s, 'Exit');
     const reason = `it has called process.exit(${code})`;
-    writeNote({ ending: { reason, stack: frames, suspect: parseLabel(tracker.label), isCertain: true } });
+    // A handler of unhandled rejections runs outside of all callbacks, but in the async context of the promise.
+    const suspect = parseLabel(tracker.label) ?? currentTask() ?? 'module';
+    writeNote({ ending: { reason, stack: frames, suspect, isCertain: true } });
   });
   const countTurn = () => {
     tracker.onLoopTurn();

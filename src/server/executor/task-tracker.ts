@@ -7,8 +7,8 @@ import { formatLabel, IDLE, MODULE, type Note } from './messages.ts';
 const TASK = Symbol('task');
 type Resource = { [TASK]?: Task | undefined };
 
-/** A task is reported as allocating only from this share of the heap's limit on. */
-const HEAP_SHARE = 1 / 4;
+/** Allocations count only while this share of the heap's limit is in use. A task is reported once it has added as much. */
+const HEAP_SHARE = 1 / 8;
 /** The counts of allocated bytes start again when they cover this many tasks. */
 const MAX_COUNTED = 10_000;
 
@@ -86,13 +86,23 @@ export class TaskTracker {
     const usedBytes = heap.used_heap_size + heap.external_memory;
     const grownBytes = usedBytes - this.#usedBytes;
     const label = this.#label;
+    const minBytes = HEAP_SHARE * heap.heap_size_limit;
     this.#usedBytes = usedBytes;
+    // A correct invocation that runs for days allocates much, too.
+    if (usedBytes < minBytes) return this.#forgetAllocations(write);
     if (grownBytes <= 0 || !label.startsWith('0 ')) return;
     if (this.#allocated.size === MAX_COUNTED) this.#allocated.clear();
     const bytes = (this.#allocated.get(label) ?? 0) + grownBytes;
     this.#allocated.set(label, bytes);
-    if (bytes <= Math.max(this.#mostAllocated.bytes, HEAP_SHARE * heap.heap_size_limit)) return;
+    if (bytes <= Math.max(this.#mostAllocated.bytes, minBytes)) return;
     if (label !== this.#mostAllocated.label) write({ allocating: label });
     this.#mostAllocated = { label, bytes };
+  }
+
+  #forgetAllocations(write: (note: Note) => void): void {
+    if (this.#allocated.size === 0) return;
+    if (this.#mostAllocated.label !== IDLE) write({ allocating: IDLE });
+    this.#allocated.clear();
+    this.#mostAllocated = { label: IDLE, bytes: 0 };
   }
 }

@@ -23,7 +23,15 @@ const ENDINGS = [
   endingOf('module'),
 ];
 /** More suspects than the chart remembers. Some differ only in their actor, or only in their id. */
-const MANY = Array.from({ length: 10 }, (_, at) => endingOf({ actor: `t/${at % 2}`, id: at >> 1 }));
+const MANY = ['', 't/a', 't/b', 't/c', 't/d', 't/e', 't/f', 't/g', 't/h'].flatMap((actor) =>
+  [1, 2].map((id) => endingOf({ actor, id })),
+);
+
+/** All steps of an actor are one suspect. Each call is a suspect of its own. */
+function nameOf(suspect: Ending['suspect']): string {
+  if (suspect === null || suspect === 'module') return String(suspect);
+  return suspect.actor || `call ${suspect.id}`;
+}
 
 function eventsIn(state: unknown, endings: readonly Ending[]): readonly ExecutorEvent[] {
   if (state === 'stopped') return [];
@@ -117,7 +125,7 @@ const reference: Reference<Machine> = () => {
       failedStarts += 1;
     } else {
       const { ending } = event;
-      const name = JSON.stringify(ending.suspect);
+      const name = nameOf(ending.suspect);
       const isBlamed = ending.isCertain || suspects.includes(name);
       said.push({ type: 'recover', ending, culprit: isBlamed ? ending.suspect : null });
       if (!ending.isCertain) {
@@ -129,10 +137,7 @@ const reference: Reference<Machine> = () => {
     }
     assert.deepEqual(effects, said);
     assert.equal(after.value, state);
-    assert.deepEqual(
-      after.context.suspects.map((one) => JSON.stringify(one)),
-      suspects,
-    );
+    assert.deepEqual(after.context.suspects.map(nameOf), suspects);
   };
 };
 
