@@ -1466,6 +1466,22 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'whose result it had kept',
   },
   {
+    name: 'executor: a step runs with an event that an earlier executor has held',
+    file: 'src/actors/owner-turns.ts',
+    search: 'if (cause !== job.cause && job.fault === null) return { cause, result: {} };',
+    replace: '',
+    test: 'test/actors/executor.test.ts',
+    title: 'its own result',
+  },
+  {
+    name: 'executor: a new step after each restart is a new suspect',
+    file: 'machines/durable/executor.machine.ts',
+    search: "(a.actor !== '' || a.id === b.id)",
+    replace: 'a.id === b.id',
+    test: 'test/actors/executor.test.ts',
+    title: 'a new step each time',
+  },
+  {
     name: 'executor: a held executor starts a step after its client has left',
     file: 'src/actors/executor/runner.ts',
     search: 'if (wallMs() > order.startByMs) return;',

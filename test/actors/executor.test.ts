@@ -136,7 +136,7 @@ describe('a step for the result of a promise that ends the executor', () => {
     const listen = fromCallback(({ sendBack }) => sendBack({ type: 'HEARD', text: 'news' }));
     const machine = createMachine({
       id: 't',
-      context: { texts: [] },
+      context: { texts: [] as string[] },
       initial: 'idle',
       states: {
         idle: { on: { LISTEN: 'listening', ASK: 'asking' } },
@@ -163,9 +163,8 @@ describe('a step for the result of a promise that ends the executor', () => {
     await owner.run(200);
     expect(owner.readActor('t/bad')).toMatchObject({ status: 'error' });
     expect(owner.notices.filter((text) => text.includes('executor restarts'))).toHaveLength(2);
-    expect(new Set(listeners.flatMap((name) => owner.readActor(name)?.context.texts))).toEqual(
-      new Set(['news']),
-    );
+    const contexts = listeners.map((name) => owner.readActor(name)?.context as { texts: string[] });
+    expect(new Set(contexts.flatMap(({ texts }) => texts))).toEqual(new Set(['news']));
   });
 });
 

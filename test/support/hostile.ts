@@ -71,7 +71,11 @@ const states = {
   'callback-flood': {
     invoke: {
       src: fromCallback(({ sendBack }) => {
-        for (let count = 0; count < 120_000; count += 1) sendBack({ type: 'NOISE' });
+        // One long loop would hold the thread of a busy machine for too long.
+        const timer = setInterval(() => {
+          for (let count = 0; count < 5000; count += 1) sendBack({ type: 'NOISE' });
+        });
+        return () => clearInterval(timer);
       }),
     },
   },
