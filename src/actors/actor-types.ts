@@ -19,6 +19,7 @@ import {
   INLINE_INVOKE,
   INLINE_SPAWN,
   listSpawnedLogics,
+  listSpawns,
   machineOf,
   resolveNodes,
 } from './xstate-internals.ts';
@@ -96,6 +97,8 @@ export type ActorType = {
   readonly idempotencyRetentionMs: number;
   readonly systemId: string | undefined;
   readonly indexes: Indexes;
+  /** Whether a machine that its actors can have as a child has an `after` or an `invoke`. */
+  readonly childrenHaveWork: boolean;
   /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
 };
@@ -151,7 +154,7 @@ export class ActorTypes {
     for (const { name, machine } of machines) checkXStateVersion(machine, name);
     for (const name of new Set(machines.map((one) => one.name))) {
       const versions = machines.flatMap((one) => (one.name === name ? [one.machine] : []));
-      const type = buildType(name, versions);
+      const type = buildType(name, versions, machines);
       const { outlined } = machines.find((one) => one.name === name) ?? {};
       this.#types.set(name, { ...type, ...environment.deploy(type), ...outlined });
     }
@@ -282,13 +285,14 @@ export class ActorTypes {
       version,
       states: listStates(root).map((node) => [node.id, node.path, node.type, describeState(node)]),
       spawns: describeSpawns(machine),
+      systemIds: listSpawns(machine).flatMap(({ systemId }) => systemId ?? []),
       actors: Object.entries(implementations.actors).map(([name, logic]) => [name, machineOf(logic)?.id]),
       classes: Object.keys((config.meta as DurableMeta | undefined)?.classes ?? {}),
     };
   }
 }
 
-function buildType(name: string, machines: readonly AnyStateMachine[]): ActorType {
+function buildType(name: string, machines: readonly AnyStateMachine[], all: readonly Named[]): ActorType {
   if (name === '') throw new UsageError('a type of actors has an empty name', 'give the machine an id');
   const versions = machines.toSorted((a, b) => (isLater(a.version ?? '', b.version ?? '') ? 1 : -1));
   if (new Set(versions.map(({ version }) => version ?? '')).size < versions.length) {
@@ -316,6 +320,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[]): ActorTyp
     machine,
     exported: machine,
     systemId,
+    childrenHaveWork: listChildMachines(machine, all).some(hasWork),
     historySteps: history ?? null,
     retentionMs: readDuration(name, machine, 'retention'),
     idempotencyRetentionMs: Math.min(Math.max(Math.ceil(keysMs), RETENTION_MS.least), RETENTION_MS.most),
@@ -339,6 +344,18 @@ function readDuration(
   if (ms !== null) return ms;
   const shown = typeof given === 'number' ? given : JSON.stringify(given);
   throw new UsageError(`meta.${field} of ${name} is ${shown}`, `it takes ${DURATIONS}`);
+}
+
+/** Reports whether a machine has an `after` or an `invoke`. */
+export function hasWork({ root }: AnyStateMachine): boolean {
+  return listStates(root).some(({ after, invoke }) => after.length + invoke.length > 0);
+}
+
+/** Lists the machines that an actor can have as children. A function may spawn any that its module does not export. */
+function listChildMachines(root: AnyStateMachine, all: readonly Named[]): readonly AnyStateMachine[] {
+  const loaded = (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [];
+  const declared = new Set(all.flatMap(({ machine }) => listMachines(machine)));
+  return [...listMachines(root).slice(1), ...loaded.filter((one) => !declared.has(one))];
 }
 
 /**

@@ -9,7 +9,8 @@ type Fields = { [name: string]: unknown };
 
 /** The ends of the names of fields and URL parameters that hold credentials. */
 const SECRET =
-  /(?:authorization|cookies?|pass(?:word|wd|phrase)|secret|token|(?:api|access|private|secret)[-_]?key|credentials?|^auth)$/i;
+  /(?:authorization|cookies?|pass(?:word|wd|phrase)|pwd|jwt|secrets?|tokens?|credentials?|^auth|^pass)$/i;
+const SECRET_KEY = /(?:access|account|api|encryption|private|secret|signing|subscription)[-_]?keys?$/i;
 /** URL parameters with these names hold credentials, too. */
 const SECRET_PARAMETER = /^(?:key|sig|.*signature)$/i;
 /** Any other header may hold a credential. */
@@ -17,18 +18,38 @@ const HARMLESS_HEADER = /^(?:content-type|retry-after|.*request-?id)$/i;
 const REQUEST_FIELDS = ['method', 'url'];
 const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'headers', 'body'];
 const MAX_LISTED = 20;
+/** A larger text, buffer or container is left out, such as the body of a download. Each value counts as one character. */
+const MAX_SIZE = 100_000;
+/** A text that is too large keeps its beginning. */
+const KEPT_CHARACTERS = 1000;
 const LEFT_OUT = Symbol('left out');
 
-/** Replaces the passwords and secret parameters of URLs, the secret fields of JSON, and bearer tokens in a text. */
+const rejections = new WeakSet<object>();
+
+/** Makes an object count as an error, because an invocation has failed with it. Some libraries throw no `Error`. */
+export function markRejection(value: object): void {
+  rejections.add(value);
+}
+
+export function isRejection(value: object): boolean {
+  return rejections.has(value);
+}
+
+/** Replaces the credentials in a text: in URLs, forms, connection strings, JSON, and the headers of HTTP. */
 export function hideCredentials(text: string): string {
   return text
     .replace(/(:\/\/[^\s/:@]{0,200}:)[^\s/@]{1,500}@/g, '$1***@')
     .replace(/\b(Bearer )[\w.~+/=-]{8,}/g, '$1***')
+    .replace(/\b(Basic )(?![A-Z]?[a-z]+\b(?!=))[\w+/=]{6,}/g, '$1***')
+    .replace(/(?<=\r\n)([\w-]{1,100}): [^\r\n]+/g, (all, name) => (isSecretName(name) ? `${name}: ***` : all))
     .replace(/"([\w.-]{1,100})": ?"[^"\\]{1,2000}"/g, (all, name) =>
-      SECRET.test(name) ? `"${name}":"***"` : all,
+      isSecretName(name) ? `"${name}":"***"` : all,
+    )
+    .replace(/(?<=^|[\s;])([\w.-]{1,100})=[^\s;&"']+/g, (all, name) =>
+      isSecretName(name) ? `${name}=***` : all,
     )
     .replace(/([?&])([\w.-]{1,100})=[^\s&#"']+/g, (all, mark, name) =>
-      SECRET.test(name) || SECRET_PARAMETER.test(name) ? `${mark}${name}=***` : all,
+      isSecretName(name) || SECRET_PARAMETER.test(name) ? `${mark}${name}=***` : all,
     );
 }
 
@@ -63,7 +84,9 @@ class Selection {
   readonly leftOut: string[] = [];
   /** Grows whenever a copy may differ from its original. */
   changes = 0;
-  readonly #copies = new Map<object, { readonly copy: object; isChanged: boolean }>();
+  /** The size of all that has been kept. */
+  #size = 0;
+  readonly #copies = new Map<object, { copy: object | typeof LEFT_OUT; isChanged: boolean }>();
   readonly #canStore: (value: object) => boolean;
 
   constructor(canStore: (value: object) => boolean) {
@@ -74,7 +97,7 @@ class Selection {
     try {
       const value = (holder as Fields)[name];
       if (isSecret(holder, name, value)) return this.#leaveOut(path);
-      if (/headers$/i.test(name) && value != null) return this.#headers(value, path);
+      if (isHeaders(name, value)) return this.#headers(value, path);
       return this.#value(value, path);
     } catch {
       // A getter has thrown, or the value is nested too deeply.
@@ -83,10 +106,15 @@ class Selection {
   }
 
   #value(value: unknown, path: string): unknown {
+    this.#size += 1;
     if (typeof value === 'function' || typeof value === 'symbol') return this.#leaveOut(path);
-    if (typeof value === 'string' || value instanceof URL) return this.#text(value);
+    if (typeof value === 'string' || value instanceof URL) return this.#text(value, path);
     // The codec selects the fields of an inner error when it gets there.
-    if (typeof value !== 'object' || value === null || isError(value)) return value;
+    if (typeof value !== 'object' || value === null || isError(value) || isRejection(value)) return value;
+    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+      if (value.byteLength > MAX_SIZE) return this.#leaveOut(path);
+      this.#size += value.byteLength;
+    }
     const known = this.#copies.get(value);
     if (known !== undefined) {
       if (known.isChanged) this.changes += 1;
@@ -100,32 +128,48 @@ class Selection {
     return isResponse(value) ? this.#pick(value, RESPONSE_FIELDS, path) : this.#leaveOut(path);
   }
 
-  #text(value: string | URL): unknown {
-    const text = hideCredentials(String(value));
+  #text(value: string | URL, path: string): unknown {
+    let text = hideCredentials(String(value).slice(0, MAX_SIZE));
+    if (String(value).length > MAX_SIZE) {
+      this.#leaveOut(path);
+      text = `${text.slice(0, KEPT_CHARACTERS)}…`;
+    }
+    this.#size += text.length;
     if (text === String(value)) return value;
     this.changes += 1;
     return text;
   }
 
-  #fill(value: object, copy: object, path: string): object {
+  #fill(value: object, copy: object, path: string): unknown {
     const entry = { copy, isChanged: false };
     const changes = this.changes;
+    const size = this.#size;
+    const isTooLarge = () => this.#size - size > MAX_SIZE;
     this.#copies.set(value, entry);
     if (value instanceof Set || value instanceof Map) {
       for (const item of value) {
-        const kept = this.#value(item, `${path}[…]`);
+        if (isTooLarge()) break;
+        const isHidden = value instanceof Map && isSecretName(String(item[0]));
+        const kept = isHidden ? this.#leaveOut(`${path}.${item[0]}`) : this.#value(item, `${path}[…]`);
         if (kept === LEFT_OUT) continue;
         if (copy instanceof Map) copy.set(...(kept as [unknown, unknown]));
         else (copy as Set<unknown>).add(kept);
       }
     } else {
       for (const name of Object.keys(value)) {
+        if (isTooLarge()) break;
+        this.#size += Array.isArray(value) ? 0 : name.length;
         const isItem = Array.isArray(value) && /^\d+$/.test(name);
         const inner = isItem ? `${path}[${name}]` : `${path}.${name}`;
         const kept = isItem || !Array.isArray(value) ? this.field(value, name, inner) : this.#leaveOut(inner);
         if (kept !== LEFT_OUT) define(copy, name, kept);
       }
       if (Object.getOwnPropertySymbols(value).length > 0) this.changes += 1;
+    }
+    if (isTooLarge()) {
+      this.#size = size;
+      this.#copies.set(value, { copy: LEFT_OUT, isChanged: true });
+      return this.#leaveOut(path);
     }
     entry.isChanged = this.changes > changes;
     return copy;
@@ -166,7 +210,17 @@ function isSecret(holder: object, name: string, value: unknown): boolean {
   if (value == null || typeof value === 'number' || typeof value === 'boolean') return false;
   // Redis clients attach the failed command, and these two have the password among their arguments.
   if (name === 'args') return /^(?:auth|hello)$/i.test(String((holder as Fields).name));
-  return SECRET.test(name);
+  return isSecretName(name);
+}
+
+function isSecretName(name: string): boolean {
+  return SECRET.test(name) || SECRET_KEY.test(name);
+}
+
+/** superagent has its headers under `header`, and Node has the head of a request under `_header`. */
+function isHeaders(name: string, value: unknown): boolean {
+  if (value == null) return false;
+  return /headers$|^_header$|^auth.*header$/i.test(name) || (name === 'header' && typeof value === 'object');
 }
 
 function isResponse(value: object): boolean {

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { replaceObjects } from '../util/containers.ts';
-import type { ActorType, ActorTypes } from './actor-types.ts';
+import { type ActorType, type ActorTypes, knowsEvent } from './actor-types.ts';
 import { type Invocation, splitName, type TimerRecord } from './record.ts';
 import { plainText, type Refs, refusing } from './values.ts';
 import type { Actor } from './xstate-internals.ts';
@@ -147,14 +147,27 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return this.#moved.includes(receiver) || xstate.machineOf(receiver.logic) === null;
   }
 
-  /** Removes a timer and delivers its event. Rethrows any error from the machine. */
+  /**
+   * Removes a timer and delivers its event. Rethrows any error from the machine. An event that the machine does not
+   * know goes to the outbox, which keeps it for code that does.
+   */
   fire(timer: LiveTimer): true {
     this.timers = this.timers.filter((one) => one !== timer);
     // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
     for (const one of this.timers)
       if (one.id !== undefined && one.id === timer.id && one.from === timer.from) one.isShadowed = true;
-    this.deliver((timer.to as Address) ?? this.#addressOfKey(timer.from), timer.event);
+    const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
+    if (this.lacksEventOf(timer)) this.outgoing.push([to, timer.event]);
+    else this.deliver(to, timer.event);
     return true;
+  }
+
+  /** Reports whether a timer is for a running machine of this actor that knows its event nowhere. */
+  lacksEventOf({ id, from, to, event }: LiveTimer): boolean {
+    if ((to !== undefined && to[0] !== this.name) || id?.startsWith('xstate.after.')) return false;
+    const receiver = this.findActor(to === undefined ? from : to[1]);
+    const machine = receiver && xstate.isRunning(receiver) ? xstate.machineOf(receiver.logic) : null;
+    return machine !== null && !knowsEvent(machine, event.type);
   }
 
   /** Returns the child with the given key, or undefined if there is none. Returns the root if `key` is undefined. */

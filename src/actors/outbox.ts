@@ -1,5 +1,6 @@
 import type { ActorChange, MailboxCounts, OutboxMessage } from '../../machines/durable/changes.ts';
 import type { Notice } from '../protocol/notice.ts';
+import { counted } from '../util/format.ts';
 import type { JobCause } from './executor/protocol.ts';
 import { type Edit, formatName, type StepResult } from './step.ts';
 import type { ActorStore } from './store.ts';
@@ -132,6 +133,7 @@ export class Outbox {
       this.#mailboxes.set(name, mailbox);
       // Messages that a deleted actor could not take would create it again, and block it again.
       const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'undelivered';
+      if (isDeletion) this.#logLoss(mailbox, discarded);
       mailbox.discards += 1;
       mailbox.isBlocked = false;
       if (mailbox.window !== null) mailbox.window.isHolding = true;
@@ -192,6 +194,13 @@ export class Outbox {
     if (mailbox.logged.has(reason)) return;
     mailbox.logged.add(reason);
     const text = `${formatName(to)} keeps an event from ${formatName(from)} as undelivered: ${reason}. Deploy code that knows the event, or discard it`;
+    this.#host.notify({ kind: 'undelivered event', actor: to, text });
+  }
+
+  #logLoss({ to, waiting, undelivered }: Mailbox, discarded: MailboxChange['discarded']): void {
+    const count = undelivered + (discarded === 'all' ? waiting : 0);
+    if (count === 0) return;
+    const text = `${formatName(to)} is deleted with ${counted(count, 'undelivered event')}`;
     this.#host.notify({ kind: 'undelivered event', actor: to, text });
   }
 

@@ -1,5 +1,5 @@
 import type { ActorSummary } from '../../machines/durable/changes.ts';
-import { type ActorType, listMachines, listStates } from './actor-types.ts';
+import { type ActorType, hasWork } from './actor-types.ts';
 import { isActiveIn, isLater } from './migration.ts';
 import type { JobQueue } from './owner-queue.ts';
 import type { OwnerHost } from './ports.ts';
@@ -32,7 +32,7 @@ export class MigrationPass {
   }
 
   start(): void {
-    if (this.#host.types.all.some(hasWork)) this.#pause();
+    if (this.#host.types.all.some(canStartWork)) this.#pause();
   }
 
   stop(): void {
@@ -48,7 +48,7 @@ export class MigrationPass {
     const adoptions = share?.adoptions() ?? 0;
     if (this.#types.length === 0 && adoptions !== this.#adoptions) {
       this.#adoptions = adoptions;
-      this.#types = this.#host.types.all.filter(hasWork);
+      this.#types = this.#host.types.all.filter(canStartWork);
     }
     const [type] = this.#types;
     if (type === undefined) return share && this.#pause();
@@ -67,17 +67,15 @@ export class MigrationPass {
   }
 }
 
-/** Reports whether a machine or one of its children has an `after` or an `invoke`. */
-function hasWork({ machine }: ActorType): boolean {
-  const states = listMachines(machine).flatMap(({ root }) => listStates(root));
-  return states.some(({ after, invoke }) => after.length + invoke.length > 0);
+function canStartWork({ machine, childrenHaveWork }: ActorType): boolean {
+  return childrenHaveWork || hasWork(machine);
 }
 
 /** Reports whether loading may make a state active that the stored actors of a group are not in. */
-function mayStartWork({ machine, version }: ActorType, summary: ActorSummary): boolean {
+function mayStartWork({ machine, version, childrenHaveWork }: ActorType, summary: ActorSummary): boolean {
   if (summary.version !== version) return isLater(version, summary.version);
-  // The index does not have the versions of children.
-  if (listMachines(machine).some((one) => one !== machine && one.version !== undefined)) return true;
+  // The index does not have the versions and states of children.
+  if (childrenHaveWork) return true;
   const value = JSON.parse(summary.value);
   return (resolveNodes(machine, value) ?? []).some(({ path }) => !isActiveIn(value, path));
 }

@@ -140,7 +140,7 @@ export class Turns {
     const { queue, complete } = this.#host;
     const [job] = actor.queue;
     if (overflow === undefined || job === undefined) return queue.schedule(actor);
-    const receiver = this.#findFull(overflow);
+    const receiver = this.#findFull(actor, overflow);
     if (receiver === undefined) return queue.schedule(actor);
     if (job.request === undefined && job.cause.type !== 'message')
       return this.#backPressure.holdJob(job, receiver);
@@ -158,15 +158,16 @@ export class Turns {
     queue.schedule(actor);
   }
 
-  #findFull({ sent }: StepReport): string | undefined {
-    return sent?.find(({ to }) => this.#host.outbox.isFull(to))?.to;
+  /** An actor never waits for its own mailbox, because only its steps can make room there. */
+  #findFull({ name }: LoadedActor, { sent }: StepReport): string | undefined {
+    return sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
   }
 
   /** Completes the jobs of a turn that have a valid report, and returns their number. */
   #takeReports({ actor, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
     const { queue, complete, measure } = this.#host;
     if (jobs.length === 0) return 0;
-    const overflow = reports.findIndex((report) => this.#findFull(report) !== undefined);
+    const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
     const taken = overflow === -1 ? reports : reports.slice(0, overflow);
     actor.running = 0;
     actor.queue.splice(0, taken.length);

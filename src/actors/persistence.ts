@@ -18,7 +18,7 @@ import {
   parseView,
   viewText,
 } from './record.ts';
-import { matchMachine, renameTargets } from './upgrade.ts';
+import { findAddedSystemId, matchMachine, renameTargets } from './upgrade.ts';
 import { isJson, type Refs, refusing, Unstorable } from './values.ts';
 import type { Actor, Snapshot } from './xstate-internals.ts';
 import * as xstate from './xstate-internals.ts';
@@ -304,6 +304,8 @@ class Loader {
   /** The `invoke` or the `src` under which a child goes on, or null if it stops. */
   readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
   readonly #spawns = new Map<ChildRecord, string | null>();
+  readonly #addedSystemIds = new Set<string>();
+  #running: readonly ChildRecord[] | undefined;
 
   constructor(live: LiveActor, records: readonly ChildRecord[], isSameCode: boolean) {
     this.#live = live;
@@ -396,7 +398,7 @@ class Loader {
     if (!hasEnded)
       xstate.link(
         actor,
-        invoke ? invoke.systemId : record.systemId,
+        invoke ? invoke.systemId : (record.systemId ?? this.#findSystemId(actor, record, logic)),
         invoke ? !!invoke.onSnapshot : record.isSynced === true,
       );
     if (record.slot !== undefined && !isDropped) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
@@ -420,6 +422,15 @@ class Loader {
       const get = refusing(() => new Unstorable(text));
       Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
     }
+  }
+
+  #findSystemId(actor: Actor, record: ChildRecord, logic: AnyActorLogic | undefined): string | undefined {
+    if (this.#isSameCode) return undefined;
+    this.#running ??= this.#records.filter(({ hasEnded }) => !hasEnded);
+    const systemId = findAddedSystemId(this.#live.machineAbove(actor), record, logic, this.#running);
+    if (systemId === undefined || this.#addedSystemIds.has(systemId)) return undefined;
+    this.#addedSystemIds.add(systemId);
+    return systemId;
   }
 
   /**

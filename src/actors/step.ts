@@ -31,7 +31,15 @@ import {
   splitName,
 } from './record.ts';
 import { describeError, Unstorable } from './values.ts';
-import { isRunning, machineOf, REJECTED, RESOLVED, resolveNodes, snapshotOf } from './xstate-internals.ts';
+import {
+  FAILURES,
+  isRunning,
+  machineOf,
+  REJECTED,
+  RESOLVED,
+  resolveNodes,
+  snapshotOf,
+} from './xstate-internals.ts';
 
 /**
  * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
@@ -255,6 +263,7 @@ export function formatName(name: string): string {
 }
 
 function refuseUnknownType(name: string, cause: Cause): StepResult {
+  if (cause.type === 'discard') return { isDiscarding: true };
   if (cause.type === 'message') return { unknown: `this code has no machine "${splitName(name)[0]}"` };
   const text = `${formatName(name)} cannot be read: the process that runs it has no machine "${splitName(name)[0]}"; start it with that machine`;
   const failure = { text, isUnreadable: true };
@@ -405,6 +414,7 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     const source = live.findActor(from ?? undefined);
     if (source === undefined || !isRunning(source)) return null;
     const event = live.withOwnRefs(cause.event);
+    if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
     return { event, run: () => live.deliver(to, event) };
   }
   if (cause.type === 'message') return prepareMessage(live, cause.message);
@@ -549,8 +559,10 @@ export type Shown = {
   readonly takes: readonly string[];
   /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
   readonly fault?: string;
-  /** The running timers and children that this code would stop or ignore, in words. */
+  /** The running timers and children that this code would stop, in words. */
   readonly dropped?: readonly string[];
+  /** The types of the actor's delayed events for itself that this code does not know. They would become dead letters. */
+  readonly unknown?: readonly string[];
 };
 
 /** Reports whether this code loads an actor exactly as it is stored. It runs no user code. */
@@ -582,27 +594,20 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   const live = new LiveActor(types, type, name, context);
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
-    const { hasChanged, dropped: stopped, start } = restore(live, row);
+    const { hasChanged, dropped, start } = restore(live, row);
     const migrated = hasChanged ? save(live) : row;
-    const dropped = [...stopped, ...listUnknownTimers(live)];
+    const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(({ event }) => event.type);
     // A step would fail if that work cannot be started or stored.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;
     const { value, status } = headOf(shown.view);
-    return { row: shown, takes: status === 'active' ? listEventTypes(type.machine, value) : [], dropped };
+    const takes = status === 'active' ? listEventTypes(type.machine, value) : [];
+    return { row: shown, takes, dropped, unknown };
   } catch (error) {
     return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
   } finally {
     live.phase = 'discarded';
   }
-}
-
-/** Describes the actor's delayed events for itself that its machines no longer know. They would fire without effect. */
-function listUnknownTimers(live: LiveActor): readonly string[] {
-  return live.timers.flatMap(({ from, to = [live.name, from], event }) => {
-    const machine = to[0] === live.name ? machineOf(live.findActor(to[1])?.logic) : null;
-    return machine === null || knowsEvent(machine, event.type) ? [] : `delayed event ${event.type}`;
-  });
 }
 
 /**

@@ -1,9 +1,10 @@
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../machines/json.ts';
 import { listStates } from './actor-types.ts';
 import { describeSpawns, describeState, pathOf } from './declarations.ts';
 import { type Change, matchDeclarations } from './matching.ts';
-import type { Declaration } from './record.ts';
+import type { ChildRecord, Declaration } from './record.ts';
+import { listSpawns } from './xstate-internals.ts';
 
 /** This file compares one stored machine of an actor with the current code, for `persistence.ts`. */
 
@@ -58,6 +59,28 @@ export function renameTargets(
   return declarations.map((one) =>
     one.kind === 'spawn' ? one : { ...one, targets: [...new Set(one.targets.map(rename))].sort() },
   );
+}
+
+/**
+ * Returns the `systemId` that a deploy has added to the `spawnChild` action of a running child. A `systemId` names one
+ * actor, so the child gets none if the action or the child is in doubt.
+ * @param running all running children of the actor
+ */
+export function findAddedSystemId(
+  parent: AnyStateMachine,
+  child: ChildRecord,
+  logic: AnyActorLogic | undefined,
+  running: readonly ChildRecord[],
+): string | undefined {
+  if (!listSpawns(parent).some(({ systemId }) => systemId !== undefined)) return undefined;
+  const isSole = () => !running.some((one) => one !== child && one.src === child.src);
+  const actions = listSpawns(parent).filter(
+    ({ src, id }) =>
+      (src === child.src || src === logic) && (typeof id === 'string' ? id === child.id : isSole()),
+  );
+  const [systemId, ...others] = new Set(actions.map((action) => action.systemId));
+  if (typeof systemId !== 'string' || others.length > 0) return undefined;
+  return running.some((one) => one.systemId === systemId) ? undefined : systemId;
 }
 
 /** Returns the paths of the innermost states of a state value. */

@@ -3,7 +3,7 @@ import type { Json } from '../../machines/json.ts';
 import { plainText } from '../client/values.ts';
 import { define, replaceObjects } from '../util/containers.ts';
 import { UsageError } from '../util/usage.ts';
-import { hideCredentials, isError, selectFields } from './error-fields.ts';
+import { hideCredentials, isError, isRejection, markRejection, selectFields } from './error-fields.ts';
 import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
 
 /** This file serializes application values. It uses JSON when that is lossless, and the devalue library otherwise. */
@@ -149,9 +149,17 @@ export class Codec {
     }
   }
 
+  /** Lets the value with which an invocation has failed be stored like an error, even if it is no `Error`. */
+  noteRejection(value: unknown, refs?: Refs): void {
+    if (typeof value !== 'object' || value === null || isError(value) || Array.isArray(value)) return;
+    if (isPlain(value) || !this.canStore(value, refs)) markRejection(value);
+  }
+
   /** Replaces the errors within a value by their stored form, which has no credentials. */
   cleanErrors<T>(value: T, refs?: Refs): T {
-    return replaceObjects(value, (one) => (isError(one) ? this.store(one, String, refs).copy : one));
+    return replaceObjects(value, (one) =>
+      isError(one) || isRejection(one) ? this.store(one, String, refs).copy : one,
+    );
   }
 
   #stringify(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
@@ -163,7 +171,7 @@ export class Codec {
         Instance: objects((one) => this.#reduce(one, refs)),
         Temporal: objects((one) => this.#reduceTemporal(one)),
         Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
-        Entries: objects((one) => isPlain(one) && Object.hasOwn(one, '__proto__') && Object.entries(one)),
+        Entries: objects((one) => this.#reduceEntries(one, refs)),
         Refused: objects(checkContainer),
       });
       return RICH + text;
@@ -233,7 +241,15 @@ export class Codec {
     return { $class, $hidden, ...Object.fromEntries(fields) };
   }
 
-  #selectErrorFields(error: Error, own: readonly string[], refs?: Refs): ReturnType<typeof selectFields> {
+  /** Returns the fields of a rejection that is no `Error`, or of an object that devalue refuses for its `__proto__`. */
+  #reduceEntries(value: object, refs?: Refs): readonly unknown[] | false {
+    if (!isRejection(value))
+      return isPlain(value) && Object.hasOwn(value, '__proto__') && Object.entries(value);
+    const getters = ['status', 'statusText', 'url'].filter((name) => name in value);
+    return this.#selectErrorFields(value, [...Object.keys(value), ...getters], refs);
+  }
+
+  #selectErrorFields(error: object, own: readonly string[], refs?: Refs): ReturnType<typeof selectFields> {
     if (this.#selecting.has(error)) return [];
     const inherited = ['name', 'message', 'code', 'cause'].filter((name) => name in error);
     this.#selecting.add(error);
@@ -346,7 +362,7 @@ export function isJson(value: unknown, seen: Set<object> = new Set()): value is 
     for (const item of value) if (!isJson(item, seen)) return false;
     return true;
   }
-  if (!isPlain(value) || Object.getOwnPropertySymbols(value).length > 0) return false;
+  if (!isPlain(value) || isRejection(value) || Object.getOwnPropertySymbols(value).length > 0) return false;
   for (const name of names) if (!isJson((value as Fields)[name], seen)) return false;
   return true;
 }

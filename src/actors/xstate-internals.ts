@@ -271,6 +271,23 @@ type Spawn = { readonly [option in 'type' | 'src' | 'id' | 'input' | 'systemId']
 export function listSpawnedLogics(
   machine: AnyStateMachine,
 ): readonly (readonly [location: string, AnyActorLogic, Spawn])[] {
+  return listActions(machine).flatMap(([location, actions]) =>
+    actions
+      .filter((action) => isSpawn(action) && typeof action.src === 'object')
+      .map((action, at) => [`${location} ${at}`, action.src as AnyActorLogic, action] as const),
+  );
+}
+
+/** Lists all `spawnChild` actions of a machine. */
+export function listSpawns(machine: AnyStateMachine): readonly Spawn[] {
+  return listActions(machine).flatMap(([, actions]) => actions.filter(isSpawn));
+}
+
+function isSpawn(action: Spawn | undefined): boolean {
+  return action?.type === 'xstate.spawnChild';
+}
+
+function listActions(machine: AnyStateMachine): readonly (readonly [location: string, readonly Spawn[]])[] {
   const lists = Object.entries(machine.implementations.actions).map(
     ([name, action]): [string, readonly unknown[]] => [name, [action]],
   );
@@ -280,11 +297,7 @@ export function listSpawnedLogics(
     for (const [event, some] of transitions)
       lists.push([`${node.id} on ${event}`, some.flatMap((one) => one.actions)]);
   }
-  return lists.flatMap(([location, actions]) =>
-    (actions as readonly Spawn[])
-      .filter((action) => action?.type === 'xstate.spawnChild' && typeof action.src === 'object')
-      .map((action, at) => [`${location} ${at}`, action.src as AnyActorLogic, action] as const),
-  );
+  return lists as [string, readonly Spawn[]][];
 }
 
 function idMapOf(machine: AnyStateMachine): ReadonlyMap<string, AnyStateNode> {
@@ -364,6 +377,8 @@ export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']):
 /** The types of XState's internal events for resolving and rejecting a promise actor. */
 export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
+/** The types of the events whose `data` is the error of an invocation. */
+export const FAILURES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
 const STOP = { type: 'xstate.stop' };
 
 /**

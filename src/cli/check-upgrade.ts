@@ -38,7 +38,7 @@ export type UpgradeReport = {
   readonly groups: readonly Group[];
   /** The timers and invocations that the code would stop. Their actors go on, so they do not affect `fits`. */
   readonly dropped: readonly Group[];
-  /** The waiting events between actors that the code does not know. `count` counts events, and `ids` are receivers. */
+  /** The waiting and delayed events that the code does not know. `count` counts events, and `ids` are receivers. */
   readonly unknownEvents: readonly Group[];
   /** The types that the cluster runs and the code lacks, with the number of their actors. */
   readonly missingTypes: readonly { readonly type: string; readonly count: number }[];
@@ -142,7 +142,7 @@ class Check {
   take(type: string, page: readonly ListedRow[]): void {
     const sandbox = this.#sandbox;
     const context = this.#context;
-    const problems: Pick<Shown, 'fault' | 'dropped'>[] = [];
+    const problems: Pick<Shown, 'fault' | 'dropped' | 'unknown'>[] = [];
     while (problems.length < page.length && !this.isCutOff) {
       const fault = sandbox.limit(() => {
         for (const { id, stored } of page.slice(problems.length)) {
@@ -157,10 +157,12 @@ class Check {
       this.#overdue += 1;
     }
     this.checked += problems.length;
-    for (const [index, { fault, dropped = [] }] of problems.entries()) {
+    for (const [index, { fault, dropped = [], unknown = [] }] of problems.entries()) {
       const actor = page[index] as ListedRow;
       if (fault !== undefined) this.unfit.add(type, actor, fault);
       for (const one of dropped) this.dropped.add(type, actor, `its ${one} would be dropped`);
+      for (const one of unknown)
+        this.unknown.add(type, actor, `the code does not know the delayed event ${one}`);
       const messages = fault === undefined ? this.#forChildren.get(nameOf(type, actor.id)) : [];
       for (const message of messages ?? []) this.#checkMessage(message, actor.stored);
     }

@@ -49,6 +49,8 @@ export async function callActor(
   given: ActorCall,
 ): Promise<{ index: number; body: string; cursor?: string | undefined }> {
   const { actors, ask } = caller;
+  if (given.type === 'discard' && actors.types.get(given.actor) === undefined)
+    return discardOrphans(caller, given);
   const type = actors.types.get(given.actor) ?? (await throwUnknownType(caller, given.actor));
   if (typeof given.id !== 'string') throw malformed(`the id is ${typeof given.id}; it must be a string`);
   checkKey(given.id, 'id');
@@ -82,6 +84,20 @@ export async function callActor(
   return { index, ...(await showOutcome(read, index, outcome)) };
 }
 
+/** Discards the dead letters of an actor whose type the code lacks. */
+async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index: number; body: string }> {
+  const { actors, ask } = caller;
+  const { actor, id } = call;
+  checkKey(id, 'id');
+  await ask?.(buildQuestion(call, null));
+  const { undelivered } = await readOrFail(actors, actor, id, null);
+  if (undelivered === undefined || (await actors.hasElsewhere?.(actor)))
+    await throwUnknownType(caller, actor);
+  const { outcome, index } = await actors.request({ type: 'discard', actor, id }, ENVELOPE_BYTES);
+  if (index === null || outcome.type === 'error') throw failure(outcome);
+  return { index, body: JSON.stringify({ index }) };
+}
+
 /** @param text the call's encoded event or input */
 function buildQuestion(call: ActorCall, text: string | null): Question {
   const { actor: type, id } = call;
@@ -108,15 +124,18 @@ export async function admit(
   type: string,
   id: string,
 ): Promise<Permission> {
-  return new Permission(caller, action, await requireType(caller, type), checkKey(id, 'id')).check();
+  checkKey(id, 'id');
+  const known = caller.actors.types.get(type) ?? (await throwUnknownType(caller, type, id));
+  return new Permission(caller, action, known, id).check();
 }
 
 /**
  * Throws the error for an actor type that this node does not run.
  * @throws HttpError 503 if another PostgreSQL worker runs the type, and otherwise 404. The 404 message lists the known
  *   types if the caller is allowed to see them
+ * @param id the actor whose dead letters the 404 lists. As for a missing actor, callers of the hook do not get them
  */
-async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<never> {
+async function throwUnknownType({ actors, ask }: Caller, type: string, id?: string): Promise<never> {
   if (await actors.hasElsewhere?.(type))
     throw unavailable(
       `this worker has no actor type ${JSON.stringify(type)}, but another one has; ask that one`,
@@ -128,7 +147,9 @@ async function throwUnknownType({ actors, ask }: Caller, type: string): Promise<
       ? ': this node runs no machines; start every node with --actors FILE'
       : `: the types are ${known}`;
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
-  throw new HttpError(404, ERROR.keyDoesNotExist, problem);
+  const showsKept = id !== undefined && ask === null && known !== '';
+  const { undelivered = '' } = showsKept ? await readOrFail(actors, type, id, null) : {};
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(`{${undelivered}}`));
 }
 
 export type ActorRead = {

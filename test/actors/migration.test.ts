@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, fromPromise, raise, setup, spawnChild } from 'xstate';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ActorTypes, MODULE_MACHINES } from '../../src/actors/actor-types.ts';
 import { isLater } from '../../src/actors/migration.ts';
 import { parseDetails } from '../../src/actors/record.ts';
 import { show } from '../../src/actors/step.ts';
@@ -292,7 +292,7 @@ describe('running work', () => {
     const entry = ['KEPT', 'GONE'].map((type) => raise({ type }, { delay: 9 }));
     const owner = await ownerWith(code({ entry, on: { KEPT: 'x', GONE: 'y' } }));
     owner.crash(code({ on: { KEPT: 'x' } }));
-    expect(read(owner).dropped).toEqual(['delayed event GONE']);
+    expect(read(owner)).toMatchObject({ dropped: [], unknown: ['GONE'] });
   });
 
   it('follows a target that the migration renames, and no other', async () => {
@@ -395,6 +395,21 @@ describe('running work', () => {
       'a new region',
       (states: object) =>
         machineOf({ type: 'parallel', context: { amount: 0 }, on, states: { a: {}, ...states } }),
+    ],
+    [
+      'a new region of a child without a version',
+      (states: object) => {
+        const src = machineOf({ id: 'c', type: 'parallel', states: { a: {}, ...states } });
+        return machineOf({ context: { amount: 0 }, on, invoke: { src } });
+      },
+    ],
+    [
+      'a new region of a child that a function has spawned',
+      (states: object) => {
+        const child = machineOf({ id: 'c', type: 'parallel', states: { a: {}, ...states } });
+        const root = machineOf({ context: ({ spawn }: Args) => ({ amount: 0, child: spawn(child) }), on });
+        return Object.assign(root, { [MODULE_MACHINES]: [child, root] });
+      },
     ],
     [
       'a later version of a child',

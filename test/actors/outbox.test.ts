@@ -1,6 +1,13 @@
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type AnyEventObject, type AnyStateMachine, assign, createMachine, enqueueActions } from 'xstate';
+import { describe, expect, it } from 'vitest';
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  enqueueActions,
+  raise,
+} from 'xstate';
 import type { MessageQuery, OutboxMessage } from '../../machines/durable/changes.ts';
 import { knowsEvent } from '../../src/actors/actor-types.ts';
 import { Outbox } from '../../src/actors/outbox.ts';
@@ -133,10 +140,24 @@ describe('an event that the machine does not know', () => {
     expect(heard(owner)).toEqual(['OLD', 'PAY']);
   });
 
+  it('includes a delayed event of the actor for itself that is due after a rollback', async () => {
+    const later = inbox(['NEW'], { entry: raise({ type: 'NEW' }, { delay: 100 }) });
+    const owner = new MemoryOwner([later]);
+    await owner.create('inbox/a');
+    await owner.failover(inbox(['OLD']));
+    await owner.advance(100);
+    expect([heard(owner), kept(owner)]).toEqual([[], 1]);
+    await owner.failover(later);
+    expect([heard(owner), owner.outbox.size]).toEqual([['NEW'], 0]);
+  });
+
   it.each(['discard', 'remove'])('goes when an operator asks to %s', async (type) => {
     const owner = new MemoryOwner([teller, inbox(['OLD'])]);
     await tell(owner, 'OLD', 'NEW');
     await owner.ask('inbox/a', { type });
+    expect(owner.notices.slice(1)).toEqual(
+      type === 'remove' ? ['inbox a is deleted with 1 undelivered event'] : [],
+    );
     await tell(owner, 'NEWER');
     await owner.failover(teller, inbox(['NEW', 'NEWER']));
     expect(heard(owner)).toEqual(type === 'discard' ? ['OLD', 'NEWER'] : ['NEWER']);
@@ -201,8 +222,12 @@ it('the senders of a full mailbox wait, and lose nothing', async () => {
   const relay = createMachine({ id: 'relay', on: { PASS: forward('PASSED') } });
   const clock = createMachine({ id: 'clock', after: { 10: forward('TIMED') } });
   const owner = new MemoryOwner([teller, relay, clock, inbox(['PASSED', 'TIMED', 'TOLD'])]);
-  const isFull = vi.spyOn(Outbox.prototype, 'isFull').mockImplementation((name) => name === 'inbox/a');
-  onTestFinished(() => isFull.mockRestore());
+  await owner.create('inbox/a');
+  await owner.ask('inbox/a', { type: 'pause' });
+  // A gigabyte waits, and takes no memory because all messages share one text.
+  const event = JSON.stringify({ type: 'TOLD', n: 'x'.repeat(1_000_000) });
+  for (const id of range(1000)) owner.outbox.set(`${id}`, { id: `${id}`, from: 'a/a', to: 'inbox/a', event });
+  await owner.failover();
   await owner.send('teller/a', { type: 'TELL', to: 'relay/a', events: [{ type: 'PASS' }, { type: 'PASS' }] });
   for (const name of ['clock/a', 'clock/b']) await owner.create(name);
   await owner.advance(10);
@@ -211,8 +236,8 @@ it('the senders of a full mailbox wait, and lose nothing', async () => {
     text: expect.stringContaining('wait for inbox a'),
   });
   expect(await owner.ask('clock/b', { type: 'pause' })).toMatchObject({ status: 'paused' });
-  expect([heard(owner), owner.notices]).toEqual([undefined, [expect.stringContaining('wait for inbox a')]]);
-  isFull.mockRestore();
+  expect([heard(owner), owner.notices]).toEqual([[], [expect.stringContaining('wait for inbox a')]]);
+  await owner.ask('inbox/a', { type: 'remove' });
   await owner.settle();
   expect(heard(owner)?.toSorted()).toEqual(['PASSED', 'PASSED', 'TIMED']);
   await owner.ask('clock/b', { type: 'resume' });

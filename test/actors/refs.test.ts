@@ -9,6 +9,7 @@ import {
   fromPromise,
   sendTo,
   setup,
+  spawnChild,
   stopChild,
 } from 'xstate';
 import { formatHistoryItem } from '../../src/actors/history.ts';
@@ -126,6 +127,31 @@ describe('a systemId', () => {
       await owner.send('t/a', { type: 'GO' });
     }
     expect(owner.readActor('t/a')?.context).toEqual({ notes: [[], ['first'], ['second']] });
+  });
+
+  it.each([
+    ['with an id', 'child', ['a', 'b'], [['name', 'a']]],
+    ['with inline logic', createMachine({}), ['a', 'b'], [['name', 'a']]],
+    ['without an id', 'child', [undefined], [['name', 'x:1']]],
+    ['unless two children could have it', 'child', [undefined, undefined], []],
+  ])('that a deploy adds reaches a spawned child %s', async (_, src, [first, ...others], expected) => {
+    const list = ({ system }: Args) =>
+      Object.entries<Args>(system.getAll()).map(([name, { id }]) => [name, id]);
+    const spawn = (options: object) => spawnChild(src as never, options as never);
+    const machine = (systemId?: string) =>
+      machineOf(
+        {
+          context: {},
+          entry: [spawn({ id: first, systemId }), ...others.map((id) => spawn({ id }))],
+          on: { GO: { actions: note(list) } },
+        },
+        { child: createMachine({}) },
+      );
+    const owner = new MemoryOwner([machine()]);
+    await owner.create('t/a');
+    await owner.restart(machine('name'));
+    await owner.send('t/a', { type: 'GO' });
+    expect((await owner.send('t/a', { type: 'GO' })).context).toEqual({ notes: [expected, expected] });
   });
 });
 
@@ -260,3 +286,50 @@ it.each(['rejects', 'resolves'])(
     expect(JSON.stringify(owner.committed)).not.toContain('s3cret');
   },
 );
+
+describe('a machine keeps the failure of a promise', () => {
+  class ApiError {
+    message = 'declined';
+    retry = () => {};
+  }
+  const errorWith = (fields: object) => Object.assign(new Error('declined'), fields);
+  const headers = { 'x-tenant': 's3cret' };
+
+  it.each<[string, unknown, object]>([
+    ['plain JSON', { code: 5, config: { headers } }, { code: 5, leftOut: ['config.headers.*'] }],
+    ['an instance that is no Error', new ApiError(), { message: 'declined', leftOut: ['retry'] }],
+    ['a Response', new Response('', { status: 503, headers }), { status: 503 }],
+    [
+      'a large body',
+      errorWith({ response: { status: 500, page: 'x'.repeat(5e6), bytes: Buffer.alloc(200_000) } }),
+      { response: { status: 500 }, leftOut: ['response.page', 'response.bytes'] },
+    ],
+    [
+      'a large list',
+      errorWith({ response: { status: 500, rows: Array(5000).fill('x'.repeat(1000)) } }),
+      { response: { status: 500 }, leftOut: ['response.rows'] },
+    ],
+    [
+      'credentials in other places',
+      errorWith({
+        metadata: new Map([['authorization', 's3cret']]),
+        options: { header: headers, pass: 's3cret', jwt: 's3cret', signingKey: 's3cret' },
+        texts: [
+          'client_secret=s3cret&a=1',
+          'Server=a;Pwd=s3cret;',
+          'Basic s3cret==',
+          'GET /\r\nCookie: a=s3cret',
+        ],
+        hint: 'Basic authentication has failed',
+      }),
+      { hint: 'Basic authentication has failed' },
+    ],
+  ])('that is %s', async (_, failure, error) => {
+    const onError = { actions: assign({ error: ({ event }: Args) => event.error }) };
+    const src = fromPromise(() => Promise.reject(failure));
+    const owner = new MemoryOwner([machineOf({ context: {}, invoke: { src, onError }, on: { NOTE } })]);
+    await owner.create('t/a');
+    expect(await owner.send('t/a', { type: 'NOTE' })).toMatchObject({ status: 'active', context: { error } });
+    expect(JSON.stringify(owner.committed)).not.toContain('s3cret');
+  });
+});

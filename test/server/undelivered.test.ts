@@ -100,3 +100,19 @@ it('an operator sees and discards them, and the history has the events that the 
   await client.actor('account', 'a/b').discard();
   expect((await read('a/b')).body).not.toHaveProperty('undelivered');
 });
+
+it('an operator sees and discards those for a type that the code lacks', async () => {
+  const entry = enqueueActions(({ enqueue, system }) =>
+    enqueue.sendTo(system.get('audit/a'), { type: 'NOTE' }),
+  );
+  const sender = createMachine({ entry });
+  const { ask, restart } = await ownNodes({ sender, audit: createMachine({}) }, 1, SILENT);
+  const read = () => ask('GET', '/actors/audit/a');
+  await ask('PUT', '/actors/sender/a', {});
+  await restart({ sender });
+  const undelivered = [{ from: 'sender/a', event: { type: 'NOTE' } }];
+  await expect.poll(read, PATIENT).toMatchObject({ status: 404, body: { undelivered } });
+  expect((await ask('POST', '/actors/audit/b/discard', {})).status).toBe(404);
+  expect((await ask('POST', '/actors/audit/a/discard', {})).status).toBe(200);
+  expect((await read()).body).not.toHaveProperty('undelivered');
+});
