@@ -82,7 +82,8 @@ const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
 const AWAY_CODE =
   /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
 /** Matches what the driver and PgBouncer say about such a server. */
-const AWAY_TEXT = /^Connection terminated|timeout|server login has been failing|server conn crashed/;
+const AWAY_TEXT =
+  /^Connection terminated|timeout|has not answered|server login has been failing|server conn crashed/;
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
@@ -267,8 +268,7 @@ export class Database {
    * so each connection would otherwise have to time out separately.
    */
   #onTimeout(): void {
-    const text = `it has not answered within ${this.#options.timeoutMs} ms`;
-    this.#timeoutFailure = new DatabaseFailure(new Error(text), false);
+    this.#timeoutFailure = new DatabaseFailure(buildTimeout(this.#options.timeoutMs), false);
     this.#timeouts += 1;
     for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
   }
@@ -346,7 +346,8 @@ export class Database {
         if (unconfirmed !== null) throw unconfirmed;
         return rows;
       } catch (error) {
-        throw new DatabaseFailure(error, true);
+        const isTimeout = (error as Error).message === 'Query read timeout';
+        throw new DatabaseFailure(isTimeout ? buildTimeout(timeoutMs) : error, true);
       }
     };
     try {
@@ -462,6 +463,10 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
     });
     connecting.then(resolve, reject).finally(() => timers.clearAll());
   });
+}
+
+function buildTimeout(ms: number): Error {
+  return new Error(`it has not answered within ${ms} ms`);
 }
 
 /** Returns the code of a driver error, or its message if it has no code. */

@@ -174,7 +174,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     proxy.silence();
     expect(await list()).toMatch(/^503 .*has not answered within 1000 ms/);
     await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(200);
-    expect((await Promise.all(range(6).map(list))).join()).not.toContain('Query read timeout');
+    expect((await Promise.all(range(6).map(list))).join()).not.toContain('within 30000 ms');
   });
 
   it('with an exhausted pool does not keep a worker from stopping', async () => {
