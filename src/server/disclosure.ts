@@ -20,6 +20,7 @@ import { failure } from './route-helpers.ts';
  * | a step after an index that the client has seen              | `read`    |
  * | any other step, and what it has emitted                     | `history` |
  * | any other step of a deleted actor with the same id          | never     |
+ * | any step of a deleted actor, once it has a successor        | never     |
  */
 
 export type Caller = {
@@ -161,11 +162,11 @@ export async function showRefusal(read: Permission, error: HttpError): Promise<H
   return new HttpError(409, error.code, text, error.headers, error.details);
 }
 
-/** The steps that a stream sends first, if its client has not seen the index at which it begins. */
+/** The steps at the start of a stream that the permission `read` does not cover. */
 type Unseen = {
   /** Steps below this index belong to a deleted actor. */
   readonly first: number;
-  /** The index of the actor's latest step when the stream was opened; of its deletion if it did not exist. */
+  /** Steps above this index need only `read`. It is the latest step or deletion, or 0 if the client resumes. */
   readonly last: number;
   /** That step without what it has emitted; null if the actor did not exist. */
   readonly present: string | null;
@@ -193,10 +194,8 @@ export class StreamDisclosure {
     const cursors = await read.openCursors();
     // Without a hook, each client may read everything. Only the index 0 then shows that it is no returning reader.
     const hasSeen = since === null || (cursors?.hasSeen(since) ?? since.index > 0);
-    return [
-      stream,
-      new StreamDisclosure(read, cursors, hasSeen ? null : await findUnseen(read, stream.index)),
-    ];
+    const unseen = await (hasSeen ? findPredecessor(read, since) : findUnseen(read, stream.index));
+    return [stream, new StreamDisclosure(read, cursors, unseen)];
   }
 
   /**
@@ -247,6 +246,19 @@ export class StreamDisclosure {
 /** Whether the JSON of a step is that of a deletion. */
 export function isDeletion(text: string): boolean {
   return text.startsWith('"value":null', text.indexOf(',') + 1);
+}
+
+/** The hook has judged the present actor. So a client that resumes gets no steps of one that has had its id before. */
+async function findPredecessor(
+  { caller, type, id }: Permission,
+  since: Cursor | null,
+): Promise<Unseen | null> {
+  if (caller.ask === null || since === null) return null;
+  const deleted = await caller.actors.findDeletion(type.name, id, since.index);
+  if (deleted === 0) return null;
+  const { outcome } = await caller.actors.read(type.name, id, null);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  return outcome.view === null ? null : { first: deleted, last: 0, present: null, history: null };
 }
 
 async function findUnseen({ caller, type, id }: Permission, after: number): Promise<Unseen | null> {

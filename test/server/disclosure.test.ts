@@ -236,6 +236,21 @@ it('shows nothing of a deleted actor to a new reader, even without a hook', asyn
   expect(await contextsAfter(seen)).toEqual(['{"text":"deleted"}', 'null', '{"text":"successor"}']);
 });
 
+it('shows nothing of a deleted actor to a client that resumes with the permission for its successor', async () => {
+  const nodes = await ownNodes({ note }, 1, { authorize });
+  const [url] = nodes.urls as [string];
+  const cursor = (await fetch(`${url}/actors/note/a`, { headers: GUEST })).headers.get('actorum-cursor');
+  const resume = async (last: string) => {
+    const call = { method: 'GET', path: `/actors/note/a?since=${cursor}`, headers: { ...GUEST, ...STREAM } };
+    return (await receive(url, call, last)).match(/deleted|stopped|first|second/g);
+  };
+  await set(nodes, 'a', 'deleted');
+  await nodes.ask('DELETE', '/actors/note/a');
+  expect(await resume('stopped')).toEqual(['deleted', 'deleted', 'stopped']);
+  for (const text of ['first', 'second']) await set(nodes, 'a', text);
+  expect(await resume('second')).toEqual(['stopped', 'first', 'first', 'second', 'second']);
+});
+
 it('asks again before a stream goes on with the successor of a deleted actor', async () => {
   let isShared = true;
   const nodes = await ownNodes({ note }, 1, { authorize: ({ headers }) => isShared || !headers['x-refuse'] });
