@@ -37,6 +37,7 @@ export class TimerPoller {
     // After a long outage, a million timers may be due at once. Fetch only enough to fill one batch.
     const limit = Math.max(0, MAX_BATCH - this.#queue.length);
     this.#plannedMs = Number.POSITIVE_INFINITY;
+    if (this.#host.lacksSpace?.()) return this.pollAt(nowMs + MAX_WAIT_MS);
     this.#store.dueTimers(nowMs, limit, (names, nextMs) => {
       for (const name of names) this.#queue.submit(name, { type: 'due', untilMs: nowMs });
       if (nextMs !== null) this.pollAt(nextMs);

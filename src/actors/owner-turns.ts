@@ -63,8 +63,13 @@ export class Turns {
 
   /** Whether `run` would do anything. */
   get hasWork(): boolean {
-    const { queue, executor } = this.#host;
-    return queue.hasArrivals || (this.#batch === null && executor.isRunning && queue.hasTurns);
+    const { queue } = this.#host;
+    return queue.hasArrivals || (queue.hasTurns && this.#maySendBatch);
+  }
+
+  /** Nothing reports that there is space again. The sweep wakes the owner for as long as jobs wait. */
+  get #maySendBatch(): boolean {
+    return this.#batch === null && this.#host.executor.isRunning && !this.#host.lacksSpace?.();
   }
 
   /** Runs the jobs that need no user code, and sends the turns of up to `limit` actors to the executor if it is free. */
@@ -75,7 +80,7 @@ export class Turns {
       this.#isSweepDue = true;
       timers.set(SWEEP_TIMER, SWEEP_MS, () => this.#sweep());
     }
-    if (this.#batch !== null || !executor.isRunning || limit === 0) return;
+    if (limit === 0 || !queue.hasTurns || !this.#maySendBatch) return;
     const batch = this.#buildBatch(queue.takeTurns(Math.min(limit, BATCH.actors)));
     if (batch.length === 0) return;
     this.#batch = batch;
@@ -241,7 +246,8 @@ export class Turns {
         continue;
       }
       const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
-      if (key === null) return cause as JobCause;
+      // A step that waits for space has not begun, so a restart must not count as its crash.
+      if (key === null || this.#host.lacksSpace?.()) return cause as JobCause;
       attempts.begin(job, key);
       return null;
     }
@@ -295,6 +301,8 @@ export class Turns {
   #refuseLate({ actor }: Job): StepResult {
     const title = formatName(actor.name);
     const error = { type: 'error', code: ERROR.temporarilyUnavailable } as const;
+    if (this.#host.lacksSpace?.())
+      return { refusal: { ...error, text: `a disk is almost full, so ${title} takes no steps` } };
     const isFlooded = actor.isSlow || actor.queue.length * actor.stepMs > SWEEP_MS;
     if (isFlooded)
       return {

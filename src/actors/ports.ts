@@ -20,6 +20,11 @@ export type OwnerHost = {
    * that this code cannot serve may then succeed later. Omitted if only one process runs actors at a time.
    */
   hasOtherCode?(type: string): boolean;
+  /**
+   * Reports whether the data must not grow now. All steps then wait; `pause` and deletions go on. Omitted if the store
+   * cannot measure its space.
+   */
+  lacksSpace?(): boolean;
   /** Returns the wall-clock time in Unix milliseconds. All actor timers use this clock. */
   wallMs(): number;
   /** Schedules a call to `Owner.work`. The call must happen later, never from inside another `Owner` method. */

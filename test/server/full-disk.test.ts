@@ -1,8 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
+import { assign, fromPromise, setup } from 'xstate';
 import { adminCommand } from '../../src/cli/admin.ts';
+import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
@@ -110,6 +113,49 @@ it('a node starts on a full disk without its ballast, too', async ({ skip }) => 
   expect((await ask(url, 'GET', '/kv/a')).text).toBe(VALUE);
   expect((await ask(url, 'PUT', '/kv/b', '1')).text).toContain('almost full');
   expect((await ask(url, 'DELETE', '/kv/a')).status).toBe(200);
+});
+
+const crawler = setup({ actors: { download: fromPromise(() => setTimeout(1, VALUE)) } }).createMachine({
+  context: { pages: 0 },
+  initial: 'loading',
+  states: {
+    loading: {
+      invoke: {
+        src: 'download',
+        onDone: {
+          target: 'loading',
+          reenter: true,
+          actions: assign(({ context, event }) => ({ pages: context.pages + 1, page: event.output })),
+        },
+      },
+    },
+  },
+});
+
+it('actors that grow without requests wait before the disk is full, and go on after deletions', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan([]);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  const options = { dataDir: join(root, 'n1'), http: '127.0.0.1:0', logLevel: 'silent' } as const;
+  const node = await startNode({ ...options, actors: { crawler }, stepTimeoutMs: 5000 });
+  onTestFinished(() => node.stop());
+  const pagesOf = async (id: string) =>
+    JSON.parse((await ask(node.url, 'GET', `/actors/crawler/${id}`)).text).context.pages;
+  const ids = ['a', 'b', 'c', 'd'];
+  await Promise.all(ids.map((id) => ask(node.url, 'PUT', `/actors/crawler/${id}`, '{}')));
+  // Checkpoints free some space for a while. In the end, the disk stays full and the actors stand still.
+  const standsStill = async () => {
+    const before = await pagesOf('a');
+    await setTimeout(1500);
+    const { text } = await ask(node.url, 'GET', '/metrics');
+    return text.includes('actorum_disk_full 1\n') && (await pagesOf('a')) === before;
+  };
+  await expect.poll(standsStill, PATIENCE).toBe(true);
+  const pages = await pagesOf('a');
+  for (const id of ids.slice(1))
+    expect((await ask(node.url, 'DELETE', `/actors/crawler/${id}`)).status).toBe(200);
+  await expect.poll(() => pagesOf('a'), PATIENCE).toBeGreaterThan(pages);
 });
 
 it('a node of the conflict store refuses writes before its disk is full', async ({ skip }) => {

@@ -72,6 +72,14 @@ export class GrowthGate {
     if (this.#waiting.length === 1) this.advance();
   }
 
+  /** Whether the steps of actors must wait. Timers, invocations and other actors cause them without a request. */
+  get lacksSpace(): boolean {
+    const disk = this.#host.fullestDisk()?.disk;
+    if (disk === undefined) return false;
+    const isCheckpointing = this.#host.snapshots().checkpointing !== null;
+    return disk.isFull || (isCheckpointing && AMPLIFICATION * this.#unwrittenBytes > disk.roomBytes);
+  }
+
   countApplied(bytes: number): void {
     const { checkpointing, appliedBytes } = this.#host.snapshots();
     if (checkpointing !== this.#checkpointing)
@@ -103,10 +111,14 @@ export class GrowthGate {
   }
 
   #mustWait(bytes: number, roomBytes: number): boolean {
+    if (this.#openBytes === 0 && this.#host.snapshots().checkpointing === null) return false;
+    return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > roomBytes;
+  }
+
+  /** The size of the applied entries that are in no durable checkpoint yet. */
+  get #unwrittenBytes(): number {
     const { checkpointing, appliedBytes } = this.#host.snapshots();
-    if (this.#openBytes === 0 && checkpointing === null) return false;
-    const unwrittenBytes = appliedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes);
-    return AMPLIFICATION * (bytes + this.#openBytes + unwrittenBytes) > roomBytes;
+    return appliedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes);
   }
 }
 

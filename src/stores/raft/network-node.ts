@@ -104,6 +104,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         joins,
         seed: freshSeed(),
         nonce: freshSeed(),
+        epochNonce: freshSeed(),
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
         settings,
@@ -156,8 +157,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#health.describe();
   }
 
-  protected override isDiskFull(): boolean {
-    return this.#health.fullestDisk()?.disk.isFull === true;
+  protected override lacksSpace(): boolean {
+    return this.#gate.lacksSpace;
   }
 
   init(): Promise<boolean> {

@@ -38,7 +38,14 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
     defer(run: () => void): void;
   };
 
-export type ClusterNodeOptions = NodeOptions & { readonly types: ActorTypes };
+export type ClusterNodeOptions = NodeOptions & {
+  readonly types: ActorTypes;
+  /**
+   * The random part of this node's epochs; by default `nonce`. Clients see epochs, for example in the keys of
+   * invocations, whereas the `nonce` of the first leader becomes the secret part of the cluster id.
+   */
+  readonly epochNonce?: number;
+};
 
 const MINUTE_MS = 60 * 1000;
 /** How often the leader checks for expired idempotency records. */
@@ -132,10 +139,10 @@ export class ClusterNode implements NodeCore {
     this.replica = replica;
     const observe = (step: ActorStep) => emit(streams.steps, step);
     const observer = () => (streams.steps.observed ? observe : null);
-    const host = { ...ports, types, notify, observer, wake: () => this.#endTurnSoon() };
-    const nonce = (options.nonce ?? options.seed).toString(36).padStart(7, '0');
+    const lacksSpace = () => this.lacksSpace();
+    const host = { ...ports, types, notify, observer, lacksSpace, wake: () => this.#endTurnSoon() };
+    const nonce = (options.epochNonce ?? options.nonce ?? options.seed).toString(36).padStart(7, '0');
     this.#durable = new RaftActors(id, replica, streams, host, nonce);
-    this.#durable.delaysTimers = () => this.isDiskFull();
     this.leaderChanges = streams.leaderChanges.asObservable();
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -176,8 +183,8 @@ export class ClusterNode implements NodeCore {
     this.#watchRestore();
   }
 
-  /** Whether the data must not grow. Only a node with a data directory measures that. */
-  protected isDiskFull(): boolean {
+  /** Only a node with a data directory measures its space. @see OwnerHost.lacksSpace */
+  protected lacksSpace(): boolean {
     return false;
   }
 

@@ -38,7 +38,6 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
  * requests are dropped, and the nodes that sent them retry.
  */
 const MAX_EARLY = 20_000;
-const TIMER_DELAY_MS = 500;
 
 /** A request, and the wall-clock time by which its step must start. */
 type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
@@ -70,8 +69,6 @@ type Ownership = {
 export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: ActorChange; readonly index: number }>();
-  /** While this returns true, due timers wait. Their steps would make the data larger. */
-  delaysTimers: () => boolean = () => false;
   readonly #replica: RaftReplica;
   readonly #host: OwnerHost;
   readonly #nonce: string;
@@ -315,10 +312,8 @@ export class RaftActors implements ActorHooks {
         unlessDamaged(() => done(tables.toRecover(), tables.outbox.mailboxes()));
       },
       readMessages: (query, done) => unlessDamaged(() => done(tables.outbox.read(query))),
-      dueTimers: (nowMs, limit, done) => {
-        if (this.delaysTimers()) return done([], nowMs + TIMER_DELAY_MS);
-        unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position))));
-      },
+      dueTimers: (nowMs, limit, done) =>
+        unlessDamaged(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
       find: (type, select, after, limit, done) =>
         unlessDamaged(() => {
           const prefix = nameOf(type, '');
