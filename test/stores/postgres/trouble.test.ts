@@ -172,7 +172,8 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     };
     await Promise.all(range(6).map(list));
     proxy.silence();
-    expect(await list()).toMatch(/^503 .*has not answered within 1000 ms/);
+    // The read does not wait for its own timeout. On a busy machine, the lease may end before the read begins.
+    expect(await list()).toMatch(/^503 (?!.*within 30000 ms)/);
     await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(200);
     expect((await Promise.all(range(6).map(list))).join()).not.toContain('within 30000 ms');
   });
