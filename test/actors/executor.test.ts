@@ -133,7 +133,11 @@ describe('the end of an executor', () => {
 
 describe('a step for the result of a promise that ends the executor', () => {
   it('suspends its actor, although it is a new step each time, and takes no event of another actor', async () => {
-    const listen = fromCallback(({ sendBack }) => sendBack({ type: 'HEARD', text: 'news' }));
+    let ends = 0;
+    // Each executor holds more events than the one before, so it uses the number of the culprit's event again.
+    const listen = fromCallback(({ sendBack }) => {
+      for (let count = 0; count <= ends; count += 1) sendBack({ type: 'HEARD', text: 'news' });
+    });
     const machine = createMachine({
       id: 't',
       context: { texts: [] as string[] },
@@ -155,12 +159,19 @@ describe('a step for the result of a promise that ends the executor', () => {
       return call();
     };
     const owner = new MemoryOwner([machine], { sandbox: { ...NO_SANDBOX, as } });
-    const endExecutor = () => owner.endExecutor({ suspect: running });
-    const listeners = Array.from({ length: 20 }, (_, at) => `t/${at}`);
+    const endExecutor = () => {
+      ends += 1;
+      owner.endExecutor({ suspect: running });
+      owner.isExecutorHeld = true;
+    };
+    const listeners = ['t/a', 't/b', 't/c'];
     for (const name of listeners) owner.begin(name, event('LISTEN'));
     await owner.run(20);
     owner.begin('t/bad', event('ASK'));
-    await owner.run(200);
+    for (let round = 0; round < 5; round += 1) {
+      await owner.run(20);
+      owner.isExecutorHeld = false;
+    }
     expect(owner.readActor('t/bad')).toMatchObject({ status: 'error' });
     expect(owner.notices.filter((text) => text.includes('executor restarts'))).toHaveLength(2);
     const contexts = listeners.map((name) => owner.readActor(name)?.context as { texts: string[] });
