@@ -37,6 +37,8 @@ export class StepAttempts {
   readonly #counted = new Map<Job, Counted>();
   /** The steps with an earlier counted attempt. Only the first one runs, so that no other shares its blame. */
   readonly #suspects = new Set<Counted>();
+  /** The actors that have had such a step. Each of their inherited steps is counted by itself. */
+  readonly #suspectedActors = new Set<string>();
 
   constructor(store: ActorStore, queue: JobQueue, host: AttemptsHost) {
     this.#store = store;
@@ -57,6 +59,14 @@ export class StepAttempts {
   /** Reports whether `begin` was called with this job. */
   has(job: Job): boolean {
     return this.#counted.has(job);
+  }
+
+  /**
+   * Reports whether the attempt of this job also stands for the inherited steps that follow it in its turn. If one of
+   * them ends the owner, the job is lost with it, and the next owner counts them one by one.
+   */
+  coversTurn(job: Job): boolean {
+    return this.#counted.has(job) && !this.#suspectedActors.has(job.actor.name);
   }
 
   /** @param isHarmless the step has run, and has nothing to commit. So later owners will run it again */
@@ -89,6 +99,7 @@ export class StepAttempts {
 
   #decide(counted: Counted): void {
     if (!this.#counted.has(counted.job)) return this.#queue.schedule(counted.job.actor);
+    if (counted.attempts > 0) this.#suspectedActors.add(counted.job.actor.name);
     if (counted.attempts >= MAX_COUNTED_ATTEMPTS) return this.#suspend(counted);
     if (counted.attempts > 0) this.#suspects.add(counted);
     if (counted.attempts === 0 || this.#suspects.size === 1) this.#attempt(counted);

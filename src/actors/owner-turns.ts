@@ -213,7 +213,7 @@ export class Turns {
     let characters = 0;
     for (const job of queue) {
       const isFull = steps.length === (actor.isSlow ? 1 : MAX_TURN_STEPS) || characters >= maxCharacters;
-      if (steps.length > 0 && (isFull || !this.#canFollow(job))) break;
+      if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0] as Job))) break;
       const { id, fault, request } = job;
       const cause = steps.length === 0 ? first : (job.cause as JobCause);
       const startByMs =
@@ -225,8 +225,8 @@ export class Turns {
     return { actor, turn: { name, epoch, row, steps }, jobs: queue.slice(0, steps.length) };
   }
 
-  #canFollow({ id, actor, cause, request, isRepeat }: Job): boolean {
-    if (isRepeat) return false;
+  #canFollow({ id, actor, cause, request, isRepeat }: Job, first: Job): boolean {
+    if (isRepeat && !this.#host.attempts.coversTurn(first)) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
     if (cause.type === 'send') return request?.storedResult === null && request.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;

@@ -314,6 +314,36 @@ describe('a step that ends each of its owners', () => {
     },
   );
 
+  it('is found among many inherited messages for one actor, which otherwise share one attempt', async () => {
+    let runs = 0;
+    const tell = (_: unknown, number: number) =>
+      sendTo(({ system }) => system.get('t/busy'), { type: 'HIT', number });
+    const hit = assign(({ context, event }) => {
+      if (event.number === 90) {
+        runs += 1;
+        owner.crashAfterThisTurn();
+      }
+      return { hits: context.hits + 1 };
+    });
+    const machine = (count: number) =>
+      createMachine({
+        id: 't',
+        context: { hits: 0 },
+        on: { HIT: { actions: hit }, TELL: { actions: Array.from({ length: count }, tell) } },
+      } as never) as AnyStateMachine;
+    const owner: MemoryOwner = new MemoryOwner([machine(90)]);
+    owner.begin('t/sender', event('TELL'));
+    while (owner.outbox.size === 0) await owner.run(1);
+    await owner.failover();
+    expect([owner.readActor('t/busy')?.context, owner.committed.length]).toEqual([{ hits: 90 }, 92]);
+
+    await owner.failover(machine(100));
+    owner.begin('t/sender', event('TELL'));
+    await owner.run(5000);
+    expect(owner.readActor('t/busy')).toMatchObject({ status: 'error', context: { hits: 180 } });
+    expect(runs).toBe(MAX_COUNTED_ATTEMPTS + 2);
+  });
+
   it('is not run again if it would create its actor, and its message is kept', async () => {
     const { owner, world } = deadly();
     owner.begin('t/sender', event('TELL'));
