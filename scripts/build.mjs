@@ -53,6 +53,7 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 
 /** The sources of the modules in dist/, by their names. Each export of package.json is one. */
 const modules = {
+  'bundle-check': 'src/server/bundle-check.ts',
   'check-worker': 'src/testing/model-check/worker.ts',
   executor: 'src/server/executor/main.ts',
   'sim-worker': 'src/cli/sim-worker.ts',
@@ -175,6 +176,9 @@ await build({
   splitting: true,
   plugins: [partsOfRxjs],
 });
+
+// esbuild puts the imports of chunks first. This one shares their first line, so that the source map stays right.
+writeFileSync('dist/node.js', `import './bundle-check.js'; ${readFileSync('dist/node.js', 'utf8')}`);
 
 // Chunks are named by their contents, so those of earlier builds remain.
 for (const name of readdirSync('dist')) {

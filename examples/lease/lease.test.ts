@@ -1,6 +1,5 @@
-import { check } from 'actorum/testing';
+import { check, startTestNode } from 'actorum/testing';
 import { expect, it } from 'vitest';
-import { testNode } from '../test-node.ts';
 import scenario, { document, lease } from './lease.ts';
 
 it('keeps its properties in every order of events', () => {
@@ -8,14 +7,15 @@ it('keeps its properties in every order of events', () => {
 });
 
 it('refuses the write of a holder whose lease has ended', async () => {
-  const cluster = await testNode({ lease, document });
-  const lock = cluster.actor<typeof lease>('lease', 'report');
-  const report = cluster.actor<typeof document>('document', 'report');
-  const ann = await lock.send({ type: 'ACQUIRE', holder: 'ann', ms: 50 });
-  for await (const snapshot of lock) if (snapshot.matches('free')) break;
-  const ben = await lock.send({ type: 'ACQUIRE', holder: 'ben', ms: 600_000 });
-  await report.send({ type: 'WRITE', text: 'by ben', token: ben.context.token });
-  const { token } = ann.context;
-  await expect(report.send({ type: 'WRITE', text: 'by ann', token })).rejects.toMatchObject({ status: 409 });
-  await expect(lock.send({ type: 'RELEASE', token })).rejects.toMatchObject({ status: 409 });
+  const node = await startTestNode({ actors: { lease, document } });
+  const acquire = (holder: string) => node.send('lease', 'report', { type: 'ACQUIRE', holder, ms: 60_000 });
+  const write = (token: number) => node.send('document', 'report', { type: 'WRITE', text: 'hello', token });
+  const { token } = (await acquire('ann')).context;
+  await node.advance('1 minute');
+  await write((await acquire('ben')).context.token);
+  await expect(write(token)).rejects.toMatchObject({ status: 409 });
+  await expect(node.send('lease', 'report', { type: 'RELEASE', token })).rejects.toMatchObject({
+    status: 409,
+  });
+  await node.stop();
 });

@@ -1,7 +1,6 @@
 import { drawChart } from 'actorum/charts';
-import { check } from 'actorum/testing';
+import { check, startTestNode } from 'actorum/testing';
 import { expect, it } from 'vitest';
-import { testNode } from '../test-node.ts';
 import scenario, { order } from './order.ts';
 
 it('keeps its properties in every order of events', () => {
@@ -9,13 +8,15 @@ it('keeps its properties in every order of events', () => {
 });
 
 it('is paid, cancelled and refunded', async () => {
-  const actor = (await testNode({ order })).actor<typeof order>('order', 'o-17');
-  await actor.send({ type: 'PAY', amount: 5 });
-  for await (const snapshot of actor) if (snapshot.matches('paid')) break;
-  await expect(actor.send({ type: 'PAY', amount: 5 })).rejects.toThrow('it takes SHIP, CANCEL, not PAY');
-  await actor.send({ type: 'CANCEL' });
-  for await (const snapshot of actor) if (snapshot.status === 'done') break;
-  expect((await actor.getSnapshot())?.value).toBe('refunded');
+  const node = await startTestNode({ actors: { order } });
+  const pay = () => node.send('order', 'o-17', { type: 'PAY', amount: 5 });
+  await pay();
+  await node.advance(0); // waits for the payment provider
+  await expect(pay()).rejects.toThrow('it takes SHIP, CANCEL, not PAY');
+  await node.send('order', 'o-17', { type: 'CANCEL' });
+  await node.advance(0);
+  expect((await node.get('order', 'o-17'))?.value).toBe('refunded');
+  await node.stop();
 });
 
 it('has a fresh diagram; "npx vitest run -u examples/order" redraws it', async () => {

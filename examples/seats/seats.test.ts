@@ -1,6 +1,5 @@
-import { check } from 'actorum/testing';
+import { check, startTestNode } from 'actorum/testing';
 import { expect, it } from 'vitest';
-import { testNode } from '../test-node.ts';
 import scenario, { booking, seat } from './seats.ts';
 
 // This check takes seconds, so only `npm run soak` runs it.
@@ -9,21 +8,16 @@ it.runIf(process.env.MORE)('keeps its properties in every order of events', () =
 });
 
 it('gives a seat to one of twenty bookings, and frees the other seats', async () => {
-  const cluster = await testNode({ booking, seat });
-  const results = await Promise.all(
-    Array.from({ length: 20 }, async (_, i) => {
-      const actor = cluster.actor<typeof booking>('booking', `b${i}`);
-      await actor.send({ type: 'HOLD', seats: [`B${i}`, 'A1'] });
-      // The seats answer a moment later.
-      for await (const snapshot of actor) if (!snapshot.matches('asking')) return snapshot;
-    }),
-  );
-  const held = results.filter((result) => result?.matches('held'));
+  const node = await startTestNode({ actors: { booking, seat } });
+  const ids = Array.from({ length: 20 }, (_, i) => `B${i}`);
+  await Promise.all(ids.map((id) => node.send('booking', id, { type: 'HOLD', seats: [id, 'A1'] })));
+  const held: string[] = [];
+  const taken: string[] = [];
+  for (const id of ids) {
+    if ((await node.get('booking', id))?.matches('held')) held.push(id);
+    if ((await node.get('seat', id))?.matches('taken')) taken.push(id);
+  }
   expect(held).toHaveLength(1);
-  const taken = async () => {
-    const ids: string[] = [];
-    for await (const { id } of cluster.actors('seat', { state: 'taken' })) ids.push(id);
-    return ids;
-  };
-  await expect.poll(taken, { timeout: 60_000 }).toEqual(held[0]?.context.seats.toSorted());
+  expect(taken).toEqual(held);
+  await node.stop();
 });

@@ -53,7 +53,7 @@ type Attempt = { readonly id: number; readonly beganMs: number };
  */
 export const MAX_CRASHES = 5;
 /** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
-const SURVIVED_MS = 10_000;
+export const SURVIVED_MS = 10_000;
 /**
  * Settings for isolating an invocation that crashes the node. A crash does not reveal which invocation caused it, so
  * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses

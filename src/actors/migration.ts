@@ -1,12 +1,22 @@
-import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
+import type { AnyStateMachine, ContextFrom, MachineContext, SnapshotFrom, StateValue } from 'xstate';
 import type { Json } from '../../machines/json.ts';
+import type { MachineOf } from '../client/machine-types.ts';
 import { UsageError } from '../util/usage.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 
-type Migrated = {
-  readonly value: unknown;
-  readonly context: unknown;
+/** Stands for any machines. TypeScript then does not read the machine whose type it is still inferring. */
+type Unchecked = MachineContext[string];
+
+/**
+ * The result of a migration. Name it as the return type of the latest one, with the type of all machines.
+ *
+ * @example
+ * migrate: { 2: ({ context }): Migrated<Actors, 'order'> => ({ value: 'settled', context: { cents: context.cents } }) }
+ */
+export type Migrated<A = Unchecked, T extends keyof A = Unchecked> = {
+  readonly value: unknown extends A ? unknown : SnapshotFrom<MachineOf<A, T>>['value'];
+  readonly context: unknown extends A ? unknown : ContextFrom<MachineOf<A, T>>;
   /**
    * Decides how running timers and invocations go on, by the ids that a read of the actor lists. Each gets the event of
    * an `after`, the explicit `id` of an `invoke`, or null to stop it. Ids that the actor does not have are ignored.

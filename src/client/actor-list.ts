@@ -2,6 +2,7 @@ import type { AnyStateMachine } from 'xstate';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
+import type { StatePath } from './machine-types.ts';
 import { CALL_OPTIONS, checkOptionNames } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
@@ -11,9 +12,9 @@ import type { ActorSnapshot, ExplainedSnapshot } from './snapshots.ts';
 import { bodyOf } from './values.ts';
 
 /** Selects actors as they are stored. All given conditions must hold. */
-export type ActorFilter = {
+export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
   /** An active state, such as `paid`, or `shipping.packed` for a state within another. */
-  readonly state?: string | undefined;
+  readonly state?: StatePath<M> | undefined;
   /** Suspended actors have `error`. */
   readonly status?: ActorSnapshot['status'] | undefined;
   /** The `version` of the machine that has stored the actor; empty for none. */
@@ -30,7 +31,7 @@ export type ActorFilter = {
 /** The indexed fields of an actor, by their names. */
 type Fields = { readonly [name: string]: string | number | boolean | null };
 
-export type ActorListOptions = ActorFilter & PageOptions;
+export type ActorListOptions<M extends AnyStateMachine = AnyStateMachine> = ActorFilter<M> & PageOptions;
 
 type Summary<M extends AnyStateMachine> = Pick<
   ExplainedSnapshot<M>,

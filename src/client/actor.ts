@@ -4,6 +4,7 @@ import { abortable, aborts } from './abort.ts';
 import { type Followed, followActor } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
+import type { CreateArguments } from './machine-types.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
@@ -96,7 +97,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     let found = await read();
     if (found.snapshot === undefined && (create ?? (input !== undefined || !found.isExplicit))) {
       let failure: unknown;
-      await this.create({ ...call, ...(input !== undefined && { input }) }).catch((error) => {
+      await this.#create({ ...call, ...(input !== undefined && { input }) }).catch((error) => {
         // Another client may have been faster.
         if (error?.status !== 409) throw error;
         failure = error;
@@ -143,7 +144,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Creates the actor, and resolves with its first snapshot. Without an input, the machine gets `{ id }`.
    * @throws RequestFailed with status 409 if the actor exists
    */
-  async create(options: ChangeOptions & { readonly input?: InputFrom<M> } = {}): Promise<ActorSnapshot<M>> {
+  async create(...[options = {}]: CreateArguments<M, ChangeOptions>): Promise<ActorSnapshot<M>> {
+    return await this.#create(options);
+  }
+
+  async #create(options: ChangeOptions & { readonly input?: unknown }): Promise<ActorSnapshot<M>> {
     checkOptionNames('create', options, ['input', ...CHANGE_OPTIONS]);
     const { input, ...call } = options;
     return await this.#change('create', 'PUT', bodyOf({ input }, ''), call);

@@ -6,6 +6,7 @@ import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
+import type { IdOf, MachineOf, Machines } from './machine-types.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
@@ -44,7 +45,7 @@ const PUT_OPTIONS = ['ifAbsent', ...WRITE_OPTIONS];
 const LIST_OPTIONS = ['prefix', ...PAGE_OPTIONS];
 
 /** A cluster, as applications see it. Created by `connect`. */
-export class Cluster {
+export class Cluster<A extends Machines = Machines> {
   readonly #connection: Connection;
 
   constructor(connection: Connection) {
@@ -222,19 +223,24 @@ export class Cluster {
    * An actor of a machine that the cluster runs (`actorum serve --actors`). Its first event creates it.
    *
    * @example
-   * import type { order } from './order.ts';
-   * const mine = cluster.actor<typeof order>('order', 'o-17');
+   * const mine = connect<Actors>().actor('order', 'o-17'); // or cluster.actor<typeof order>('order', 'o-17')
    * await mine.send({ type: 'PAY', amount: 5 });
    * mine.subscribe(({ value, context }) => console.log(value, context.amount));
    *
    * @param type the name of the machine
    * @param options for subscriptions, as for `watch`
    */
-  actor<M extends AnyStateMachine = AnyStateMachine>(
-    type: string,
+  actor<M extends AnyStateMachine = never>(
+    type: IdOf<M>,
     id: string,
-    options: WatchOptions = {},
-  ): ClusterActor<M> {
+    options?: WatchOptions,
+  ): ClusterActor<M>;
+  actor<T extends keyof A & string>(
+    type: T,
+    id: string,
+    options?: WatchOptions,
+  ): ClusterActor<MachineOf<A, T>>;
+  actor(type: string, id: string, options: WatchOptions = {}): ClusterActor {
     return new ClusterActor(this.#connection, type, id, options);
   }
 
@@ -246,10 +252,15 @@ export class Cluster {
    * const { count } = await cluster.actors('order').count();
    * const { changed, refused } = await cluster.actors('order', { status: 'error' }).retry();
    */
-  actors<M extends AnyStateMachine = AnyStateMachine>(
-    type: string,
-    options: ActorListOptions = {},
-  ): ActorList<M> {
+  actors<M extends AnyStateMachine = never>(
+    type: IdOf<M>,
+    options?: ActorListOptions<NoInfer<M>>,
+  ): ActorList<M>;
+  actors<T extends keyof A & string>(
+    type: T,
+    options?: ActorListOptions<MachineOf<A, T>>,
+  ): ActorList<MachineOf<A, T>>;
+  actors(type: string, options: ActorListOptions = {}): ActorList {
     return new ActorList(this.#connection, type, options);
   }
 

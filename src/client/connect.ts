@@ -1,5 +1,6 @@
 import { Cluster } from './cluster.ts';
 import { Connection } from './connection.ts';
+import type { Machines } from './machine-types.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
 import { inBrief } from './request-failed.ts';
 
@@ -16,10 +17,14 @@ import { inBrief } from './request-failed.ts';
  * await cluster.put('greeting', 'hello');
  * console.log((await cluster.get('greeting')).value);
  *
+ * @typeParam A the machines by their actor types, such as `{ order: typeof order }`. `actor` and `actors` check calls with it
  * @param urls some or all nodes; by default the node on this machine, or the server of the page in a browser
  * @throws TypeError or RangeError that names the wrong URL or option
  */
-export function connect(urls: string | readonly string[] = homeUrl(), options: ConnectOptions = {}): Cluster {
+export function connect<A extends Machines = Machines>(
+  urls: string | readonly string[] = homeUrl(),
+  options: ConnectOptions = {},
+): Cluster<A> {
   const given = [urls].flat();
   if (given.length === 0) throw new RangeError('the list of URLs is empty: a client needs a node to ask');
   return new Cluster(new Connection([...new Set(given.map(baseOf))], settingsOf(options)));

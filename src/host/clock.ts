@@ -126,6 +126,21 @@ export class NamedTimers {
   }
 }
 
+/** The latest functions that `hasRealTimers` has found to be real. */
+let realTimers: readonly unknown[] = [];
+
+/** Reports false if a test runner has replaced `setTimeout` or `setImmediate`. A wrapper that calls them counts as real. */
+export function hasRealTimers(): boolean {
+  if (realTimers[0] === setTimeout && realTimers[1] === setImmediate) return true;
+  const before = process.getActiveResourcesInfo().length;
+  const [timeout, immediate] = [setTimeout(() => {}), setImmediate(() => {})];
+  const areReal = process.getActiveResourcesInfo().length >= before + 2;
+  clearTimeout(timeout);
+  clearImmediate(immediate);
+  if (areReal) realTimers = [setTimeout, setImmediate];
+  return areReal;
+}
+
 /** Calls back when Node has delivered all events that have happened by now. */
 export function afterThisTurn(act: () => void): void {
   setImmediate(act);

@@ -9,12 +9,17 @@ const shared = globalThis as { [CURRENT]?: Virtual | undefined };
 
 const RealDate = Date;
 const nowMs = () => shared[CURRENT]?.nowMs ?? RealDate.now();
-const VirtualDate = new Proxy(RealDate, {
-  apply: () => new RealDate(nowMs()).toString(),
-  construct: (target, args, newTarget) =>
-    Reflect.construct(target, args.length === 0 ? [nowMs()] : args, newTarget),
-  get: (target, name) => (name === 'now' ? nowMs : Reflect.get(target, name)),
-});
+const VirtualDate = createVirtualDate(nowMs);
+
+/** Returns a `Date` that takes the present time from `readMs`. Its instances are real dates. */
+export function createVirtualDate(readMs: () => number): DateConstructor {
+  return new Proxy(RealDate, {
+    apply: () => new RealDate(readMs()).toString(),
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, args.length === 0 ? [readMs()] : args, newTarget),
+    get: (target, name) => (name === 'now' ? readMs : Reflect.get(target, name)),
+  });
+}
 
 function randomBytes<T extends ArrayBufferView>(view: T): T {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);

@@ -1,8 +1,16 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import type { AnyEventObject, StateValue } from 'xstate';
+import type {
+  AnyEventObject,
+  ContextFrom,
+  EventFromLogic,
+  InputFrom,
+  SnapshotFrom,
+  StateValue,
+} from 'xstate';
 import { ERROR } from '../../machines/operations.ts';
 import { HttpError } from '../actors/errors.ts';
 import { type Codec, describeError } from '../actors/values.ts';
+import type { MachineOf, Machines } from '../client/machine-types.ts';
 import { revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 
@@ -43,8 +51,36 @@ export type Question =
   | { readonly action: 'kv.read' | 'kv.write' | 'kv.list'; readonly key: string }
   | { readonly action: 'types' | 'metrics' | 'backup' | 'trace' | 'operate' };
 
-/** The argument of the `authorize` hook. Which optional fields are set depends on `action`. */
-export type AccessRequest = {
+/**
+ * The argument of the `authorize` hook. Which optional fields are set depends on `action`. With the type of all machines,
+ * a check of `type` narrows `event`, `input` and `snapshot`.
+ */
+export type AccessRequest<A extends Machines = Machines> = string extends keyof A
+  ? AnyAccessRequest
+  : Omit<AnyAccessRequest, keyof Target<A, keyof A>> & ({ [T in keyof A]: Target<A, T> }[keyof A] | NoTarget);
+
+type Target<A, T extends keyof A> = {
+  readonly type: T & string;
+  readonly event?: EventFromLogic<MachineOf<A, T>>;
+  readonly input?: InputFrom<MachineOf<A, T>>;
+  snapshot(): Promise<
+    | {
+        readonly value: SnapshotFrom<MachineOf<A, T>>['value'];
+        readonly status: string;
+        readonly context: ContextFrom<MachineOf<A, T>>;
+      }
+    | undefined
+  >;
+};
+
+type NoTarget = {
+  readonly type?: never;
+  readonly event?: never;
+  readonly input?: never;
+  snapshot(): Promise<undefined>;
+};
+
+type AnyAccessRequest = {
   readonly action: Question['action'];
   /** The actor type that the request targets, such as `order`. */
   readonly type?: string;
@@ -105,7 +141,9 @@ export type Verdict =
  * export const authorize: Authorize = async ({ headers, action, type, id }) =>
  *   type === 'cart' && ['read', 'create', 'send'].includes(action) && id === (await userOf(headers.cookie));
  */
-export type Authorize = (request: AccessRequest) => Verdict | Promise<Verdict>;
+export type Authorize<A extends Machines = Machines> = (
+  request: AccessRequest<A>,
+) => Verdict | Promise<Verdict>;
 
 /** A `Limited` result, applied to one snapshot. */
 export type Limit = {

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import Fastify, {
   type FastifyError,
@@ -30,8 +30,8 @@ import { addResource, type Backend, type OpenBackend, type RouteContext } from '
 export type HttpOptions = {
   readonly backend: OpenBackend;
   readonly host: string;
-  /** The port to listen on; 0 picks any free port. */
-  readonly port: number;
+  /** The port to listen on; 0 picks any free port. With null, only `handle` reaches the server. */
+  readonly port: number | null;
   readonly log: Logger;
   /** The certificate and private key in PEM format; null for plain HTTP. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
@@ -89,7 +89,7 @@ const LIMITS: Limits = {
 };
 
 export type HttpServer = {
-  /** `http://HOST:PORT` */
+  /** `http://HOST:PORT`; empty without a port. */
   readonly url: string;
   readonly actors: ActorService;
   /** Handles a request received by another HTTP server. The caller must strip any mount prefix from the URL first. */
@@ -177,7 +177,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     });
   });
 
-  const url = await app.listen({ host, port }).catch((error: Error) => {
+  const isOpen = () => (port === null ? !closing.signal.aborted : app.server.listening);
+  const url = await listen(app, host, port).catch((error: Error) => {
     backend.closeStreams();
     timers.clearAll();
     throw error;
@@ -186,14 +187,20 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     url,
     actors: backend.actors,
     routes: all,
-    handle: (request, response) => handOver(app, request, response),
+    handle: (request, response) => handOver(isOpen() ? app.server : null, request, response),
     async close() {
       closing.abort();
       backend.closeStreams();
-      await drain(app, openResponses, limits);
+      await (port === null ? app.close() : drain(app, openResponses, limits));
       timers.clearAll();
     },
   };
+}
+
+async function listen(app: FastifyInstance, host: string, port: number | null): Promise<string> {
+  if (port !== null) return app.listen({ host, port });
+  await app.ready();
+  return '';
 }
 
 /** Closes the server gracefully: open requests finish first. */
@@ -266,16 +273,17 @@ function isWait({ url, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url === '/actors/:type/*' && /[?&](?:wait|state|tag|status)=/.test(url);
 }
 
-/** Dispatches a request from the application's own HTTP server to this node's routes. */
-function handOver({ server }: FastifyInstance, request: IncomingMessage, response: ServerResponse): void {
+/** Dispatches a request from the application's own HTTP server to this node's routes; `server` is null after a stop. */
+function handOver(server: Server | null, request: IncomingMessage, response: ServerResponse): void {
   // Fastify would wait forever for a body that a middleware has already consumed.
   const isRead = request.readableEnded && request.method !== 'GET' && request.method !== 'HEAD';
-  if (server.listening && !isRead) return void server.emit('request', request, response);
-  const { status, headers, body } = server.listening
-    ? malformed(
-        'the server has read the body already; mount the node before body parsers such as express.json()',
-      )
-    : unavailable('this node has stopped');
+  if (server !== null && !isRead) return void server.emit('request', request, response);
+  const { status, headers, body } =
+    server !== null
+      ? malformed(
+          'the server has read the body already; mount the node before body parsers such as express.json()',
+        )
+      : unavailable('this node has stopped');
   response.writeHead(status, { ...headers, 'content-type': 'application/json' }).end(JSON.stringify(body));
 }
 

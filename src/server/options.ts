@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import * as v from 'valibot';
-import type { AnyStateMachine } from 'xstate';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
 import { STOP_TIMEOUT_MS } from '../actors/ports.ts';
 import { MAX_PROMISES } from '../actors/sources.ts';
+import type { Machines } from '../client/machine-types.ts';
 import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
@@ -127,7 +127,6 @@ export type NodeOptions = {
   readonly maxPromises?: number | undefined;
 };
 
-export type Machines = { readonly [type: string]: AnyStateMachine | readonly AnyStateMachine[] };
 export type ModulePath = string | URL;
 
 export function isModulePath(value: unknown): value is ModulePath {

@@ -1,6 +1,7 @@
 /**
  * Tools for your own tests (`actorum/testing`):
  *
+ * - `startTestNode` runs your actors on a virtual clock: docs/test-your-actors.md.
  * - `scenario` describes durable actors for `actorum check`, `sim` and `test`: docs/test-your-actors.md.
  * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
  * - `checkLinearizability` and the other checkers judge recorded histories: docs/test-a-cluster.md.
@@ -22,3 +23,4 @@ export type { CheckResult, Model as SearchModel, Violation } from './model-check
 export * from './model-check/index.ts';
 export type { Model } from './paths/index.ts';
 export * from './paths/index.ts';
+export * from './test-node/index.ts';

@@ -368,7 +368,7 @@ test('after a gap, a ref goes on from the present snapshot, and a missing actor 
   onTestFinished(() => timers.mockRestore());
   const own = await ownNodes(actors);
   const { cluster, net, cut } = client(own.urls[0]);
-  const ref = await cluster.actor<typeof notes>('forgetful', 'a').ref();
+  const ref = await cluster.actor('forgetful', 'a').ref();
   const missing = firstValueFrom(from(cluster.actor('lamp', 'missing', { since: 0 }))).catch(
     (error) => error,
   );

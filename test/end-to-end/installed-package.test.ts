@@ -12,11 +12,13 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { buildSync } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestContext } from 'vitest';
 import { findBrowser, NO_BROWSER, startBrowser } from '../support/browser.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { hasPostgres } from '../support/postgres.ts';
 import { develop, loseNothing, share } from './new-app.ts';
+import { TYPED_APPLICATION } from './typed-application.ts';
 
 const UNREACHABLE = 'skipped: npm reaches no registry, so the package cannot be installed';
 const TSC = resolve('node_modules/@typescript/native/bin/tsc');
@@ -48,6 +50,17 @@ const LAMP = `import { createMachine } from 'xstate';
 enum Id { Lamp = 'lamp' }
 const states = { off: { after: { 5000: 'on' } }, on: {} } as const;
 export const lamp = createMachine({ id: Id.Lamp, initial: 'off', states });
+`;
+
+/** An application with an embedded node. */
+const SERVER = `import { startNode } from 'actorum/node';
+import { createMachine } from 'xstate';
+
+const lamp = createMachine({ initial: 'on', states: { on: {} } });
+startNode({ http: '127.0.0.1:0', actors: { lamp } }).then(async (node) => {
+  console.log((await node.create('lamp', 'l-1')).value);
+  await node.stop();
+});
 `;
 
 describe('the package, installed into an empty project,', () => {
@@ -192,6 +205,46 @@ describe('the package, installed into an empty project,', () => {
       };
       writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['use.ts'] }));
       expect(run('node', TSC)).toEqual({ status: 0, stdout: '', stderr: '' });
+    }
+  });
+
+  installed('has types that accept an application, and report each of its mistakes', () => {
+    writeFileSync(join(folder, 'right.ts'), TYPED_APPLICATION.replace(/«(.*)\|(.*)»/g, '$1'));
+    writeFileSync(join(folder, 'wrong.ts'), TYPED_APPLICATION.replace(/«(.*)\|(.*)»/g, '$2'));
+    const flags = '--ignoreConfig --strict --noEmit --skipLibCheck --module nodenext --types node'.split(' ');
+    const { stdout } = run(
+      'node',
+      TSC,
+      ...flags,
+      '--typeRoots',
+      resolve('node_modules/@types'),
+      'right.ts',
+      'wrong.ts',
+    );
+    const marked = TYPED_APPLICATION.split('\n').flatMap((line, at) =>
+      line.includes('«') ? `wrong.ts(${at + 1}` : [],
+    );
+    expect([...new Set(stdout.match(/^\S+\(\d+/gm))], stdout).toEqual(marked);
+  });
+
+  installed('names the option that a bundle needs, and works with it', () => {
+    writeFileSync(join(folder, 'server.js'), SERVER);
+    const runBundle = (format: 'esm' | 'cjs', external: string[]) => {
+      const outfile = join(folder, `out/server.${format === 'esm' ? 'mjs' : 'cjs'}`);
+      const options = {
+        bundle: true,
+        platform: 'node',
+        format,
+        external,
+        outfile,
+        logLevel: 'silent',
+      } as const;
+      buildSync({ ...options, entryPoints: [join(folder, 'server.js')] });
+      return run('node', outfile);
+    };
+    for (const format of ['esm', ...soakOnly('cjs' as const)] as const) {
+      expect(runBundle(format, []).stderr).toMatch(/^Error: .* add --external:actorum/m);
+      expect(runBundle(format, ['actorum'])).toEqual({ status: 0, stdout: 'on\n', stderr: '' });
     }
   });
 

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { ActorTracer } from '../../actors/actor-monitor.ts';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { Executor, type Launch, launchInProcess } from '../../actors/executor/executor.ts';
@@ -7,7 +6,6 @@ import type { Runner } from '../../actors/executor/runner.ts';
 import { openSandbox } from '../../actors/executor/sandbox.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { createLogger, type Logger } from '../../host/log.ts';
-import { builtModuleFile } from '../../host/package.ts';
 import { UsageError } from '../../util/usage.ts';
 import { type Authorize, createHook } from '../authorization.ts';
 import type { ServeOptions } from '../options.ts';
@@ -75,11 +73,6 @@ export async function runInChildProcess(
   log: Logger,
   isDev = false,
 ): Promise<UserCode & Debuggable> {
-  if (!existsSync(builtModuleFile('executor')))
-    throw new UsageError(
-      `${builtModuleFile('executor')} is missing, and the machines run there`,
-      'install actorum as a package, and do not bundle it (esbuild: --external:actorum)',
-    );
   let types: ActorTypes | undefined;
   const main = await startExecutor(files, options, isDev, ({ outline }) => {
     const loaded = buildOutlinedTypes(outline);

@@ -16,7 +16,7 @@ import { LIN_KV } from '../../protocol/codec.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
-import { FAILURE_DETECTOR_TIMERS } from '../../runtime/ports.ts';
+import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { DiskWatch } from '../disk-watch.ts';
@@ -25,7 +25,7 @@ import { type Compaction, Compactor } from './compaction.ts';
 import { Founding } from './founding.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
-import { CLIENT, ClusterNode } from './node.ts';
+import { CLIENT, ClusterNode, type ClusterPorts } from './node.ts';
 import { checkReadiness } from './readiness.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
 
@@ -46,6 +46,12 @@ export type NetworkNodeOptions = {
   readonly executor: Executor;
   readonly maxPromises?: number;
   readonly settings: Partial<RaftSettings>;
+  /** The virtual time of a test node. Default: the clocks and timers of the host. */
+  readonly clock?: Clock;
+};
+
+type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
+  readonly timers: Timers & { clearAll(): void };
 };
 
 /**
@@ -68,7 +74,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #options: NetworkNodeOptions;
   readonly #streams: Streams;
   readonly #wire: PeerWire;
-  readonly #timers: NamedTimers;
+  readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
   readonly #gate: GrowthGate;
   readonly #founding: Founding;
@@ -79,10 +85,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
     const [streams, syncs] = [new Streams(), new Subject<number>()];
-    const timers = new NamedTimers(
-      (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
-      MAX_TRANSFER_DELAYS,
-    );
+    const { clock = createHostClock(transport) } = options;
+    const { timers } = clock;
     const wire = new PeerWire(id, transport, LIN_KV, streams);
     const measurements = new Subject<Measurement>();
     super(
@@ -90,11 +94,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       voters,
       { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
       {
-        nowMs: monotonicMs,
-        wallMs,
-        timers,
+        ...clock,
         wire,
-        defer: afterThisTurn,
         executor,
         maxPromises,
         measure: (measurement) => measurements.next(measurement),
@@ -251,4 +252,12 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#timers.clearAll();
     this.#streams.complete();
   }
+}
+
+function createHostClock(transport: PeerTransport): Clock {
+  const timers = new NamedTimers(
+    (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
+    MAX_TRANSFER_DELAYS,
+  );
+  return { nowMs: monotonicMs, wallMs, timers, defer: afterThisTurn };
 }

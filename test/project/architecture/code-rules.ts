@@ -61,6 +61,8 @@ export const CODE_RULES: readonly CodeRule[] = [
     except: {
       'src/host/': 'it uses the operating system',
       'src/server/backup-routes.ts': 'it sets the idle timeout of a socket',
+      'src/server/web-fetch.ts': 'it stands in for that socket',
+      'src/testing/test-node/test-node.ts': 'it takes a date as an option',
       'src/actors/values.ts': 'it stores dates',
       'src/client/values.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',

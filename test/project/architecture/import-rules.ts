@@ -31,6 +31,7 @@ const TESTING = [
   'scenario',
   'model-check',
   'simulator',
+  'test-node',
   'processes',
 ];
 

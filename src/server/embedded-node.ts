@@ -1,0 +1,214 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { EventFromLogic } from 'xstate';
+import { encodeIdempotencyKey } from '../../machines/operations.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import { ActorTypes } from '../actors/actor-types.ts';
+import { HttpError } from '../actors/errors.ts';
+import type { Replacement } from '../actors/persistence.ts';
+import type { Issue } from '../actors/schemas.ts';
+import type { CreateArguments, MachineOf, Machines } from '../client/machine-types.ts';
+import { checkOptionNames } from '../client/options.ts';
+import { ActorSnapshot } from '../client/snapshots.ts';
+import { isUsageError } from '../util/usage.ts';
+import { type ActorCall, callActor } from './actor-calls.ts';
+import type { Caller } from './disclosure.ts';
+import { parseIdempotencyKey, parseIndex } from './headers.ts';
+import type { HttpServer } from './http.ts';
+import { loadPolyfills } from './load-machines.ts';
+import { createFetch } from './web-fetch.ts';
+
+/** The calls of a node inside the application's process. `startNode` and `startTestNode` share them. */
+
+export type CallOptions = {
+  /**
+   * Makes retries safe. Calls with the same key for the same actor are applied only once, and return the same result. The
+   * actor remembers the key for a day, or for `meta.idempotencyRetention`. A refused call does not use the key up.
+   */
+  readonly idempotencyKey?: string;
+  /**
+   * Applies the call only if the actor's latest snapshot has this `index`. Otherwise the call fails with status 412.
+   */
+  readonly ifIndex?: number;
+};
+
+/** The error thrown by a failed call. It has the same status and fields as an HTTP error response (docs/http.md). */
+export class ActorCallFailed extends Error {
+  override readonly name = 'ActorCallFailed';
+  readonly status: number;
+  /** The error code, as listed in docs/protocol.md. */
+  readonly code: number;
+  /**
+   * Whether the call took effect. `false`: it did not, and never will. `'unknown'`: it may have, so retry it only with
+   * the same idempotency key.
+   */
+  readonly applied: false | 'unknown';
+  /**
+   * If the actor rejected an event, `value` is its current state value, and `takes` lists the event types it accepts.
+   */
+  readonly value?: unknown;
+  readonly takes?: readonly string[];
+  /** The validation errors, if the event or input did not match its schema. */
+  readonly issues?: readonly Issue[];
+
+  constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
+    super(error.message);
+    this.status = error.status;
+    this.code = error.code;
+    this.applied = error.applied;
+    Object.assign(this, error.details);
+  }
+}
+
+/**
+ * The signature of `retry`, `pause` and `resume`. Each changes an actor's status, and resolves with its new snapshot.
+ */
+type Repair<A extends Machines> = <T extends keyof A & string>(
+  type: T,
+  id: string,
+  options?: CallOptions,
+) => Promise<ActorSnapshot<MachineOf<A, T>>>;
+
+/**
+ * A running node. Each call is routed to the node that owns the actor, and rejects with `ActorCallFailed` on failure.
+ * Events and inputs are validated against the machine's schemas. The `authorize` hook is not called.
+ */
+export type EmbeddedNode<A extends Machines = Machines> = {
+  readonly id: string;
+  /** The base URL of this node's HTTP API. Pass it to `connect` from `actorum/client`. */
+  readonly url: string;
+  /**
+   * Sends an event to an actor. The event may contain any value that can be stored in a context,
+   * such as a Date or a Map.
+   */
+  send<T extends keyof A & string>(
+    type: T,
+    id: string,
+    event: EventFromLogic<MachineOf<A, T>>,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  /** Creates an actor. `input` defaults to `{ id }`. Fails with status 409 if the actor already exists. */
+  create<T extends keyof A & string>(
+    type: T,
+    id: string,
+    ...options: CreateArguments<MachineOf<A, T>, CallOptions>
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  /** Restarts an actor that was suspended because of an error. */
+  readonly retry: Repair<A>;
+  /** Pauses an actor. Until it is resumed, it rejects events, and its timers, invocations and messages are on hold. */
+  readonly pause: Repair<A>;
+  /** Resumes a paused actor. */
+  readonly resume: Repair<A>;
+  /** Overwrites an actor's state value, its context, or both, without running any actions. */
+  replace<T extends keyof A & string>(
+    type: T,
+    id: string,
+    state: Replacement,
+    options?: CallOptions,
+  ): Promise<ActorSnapshot<MachineOf<A, T>>>;
+  /** Deletes an actor, and cancels its timers and invocations. */
+  delete(type: keyof A & string, id: string, options?: CallOptions): Promise<{ readonly index: number }>;
+  /**
+   * Returns a request listener that serves the HTTP API from your own server. Requests whose path is not under `prefix`
+   * are passed to `next`, or get 404 if there is no `next`.
+   *
+   * @example
+   * createServer(node.handler('/api')).listen(3000);
+   * app.use('/api', node.handler()); // Express removes the prefix itself
+   */
+  handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
+  /**
+   * Serves one request of the HTTP API, also a stream. The `authorize` hook decides it. The path must have no prefix.
+   *
+   * @example
+   * app.mount('/api', node.fetch); // Hono removes the prefix itself
+   */
+  readonly fetch: (request: Request) => Promise<Response>;
+  /** Shuts down gracefully: hands this node's actors over to other nodes, and finishes the requests in flight. */
+  stop(): Promise<void>;
+};
+
+/** @param getServer returns the node's present HTTP interface, which a test node replaces at each restart */
+export function bindCalls(
+  getServer: () => Pick<HttpServer, 'actors' | 'handle'>,
+): Omit<EmbeddedNode, 'id' | 'url' | 'stop'> {
+  const handle: HttpServer['handle'] = (request, response) => getServer().handle(request, response);
+  const change = async (given: ActorCall, options?: CallOptions) => call(getServer().actors, given, options);
+  return {
+    send: (actor, id, event, options) => change({ type: 'send', actor, id, event }, options),
+    create: (actor, id, ...[options = {}]) =>
+      change({ type: 'create', actor, id, ...('input' in options && { input: options.input }) }, options),
+    retry: (actor, id, options) => change({ type: 'retry', actor, id }, options),
+    pause: (actor, id, options) => change({ type: 'pause', actor, id }, options),
+    resume: (actor, id, options) => change({ type: 'resume', actor, id }, options),
+    replace: (actor, id, state, options) => change({ type: 'replace', actor, id, state }, options),
+    delete: (actor, id, options) =>
+      change({ type: 'remove', actor, id }, options).then(({ index }) => ({ index })),
+    handler: (prefix = '') => mountHandler(handle, prefix),
+    fetch: createFetch(handle),
+  };
+}
+
+/** @throws UsageError if a machine cannot be used */
+export async function buildActorTypes(machines: Machines): Promise<ActorTypes> {
+  await loadPolyfills(process.argv[1] ?? 'index.js');
+  return new ActorTypes(
+    Object.entries(machines).flatMap(([name, some]) => [some].flat().map((machine) => ({ name, machine }))),
+  );
+}
+
+/** Adds the hint of a `UsageError` to its message, because no command line prints it here. */
+export async function explainUsageErrors<T>(run: () => Promise<T>): Promise<T> {
+  try {
+    return await run();
+  } catch (error) {
+    throw isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
+  }
+}
+
+/**
+ * Runs a call that the `authorize` hook does not decide.
+ * @throws ActorCallFailed
+ */
+export async function callAsApplication<T>(
+  actors: ActorService,
+  run: (caller: Caller) => Promise<T>,
+): Promise<T> {
+  try {
+    return await run({ actors, ask: null, openCursors: null, isRich: true, headers: null });
+  } catch (error) {
+    throw error instanceof HttpError ? new ActorCallFailed(error) : error;
+  }
+}
+
+function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<EmbeddedNode['handler']> {
+  if (typeof given !== 'string' || !/^(?:\/[^?#]*)?$/.test(given))
+    throw new TypeError(
+      'the prefix must be a path such as "/api"; pass the result of handler() to your server',
+    );
+  const prefix = given.replace(/\/+$/, '');
+  return (request, response, next = () => void response.writeHead(404).end()) => {
+    if (!request.url?.startsWith(`${prefix}/`)) return next();
+    request.url = request.url.slice(prefix.length);
+    handle(request, response);
+  };
+}
+
+async function call(
+  service: ActorService,
+  given: ActorCall,
+  options: CallOptions = {},
+): Promise<ActorSnapshot> {
+  const known = ['idempotencyKey', 'ifIndex', ...(given.type === 'create' ? ['input'] : [])];
+  checkOptionNames(given.type === 'remove' ? 'delete' : given.type, options, known);
+  const { idempotencyKey, ifIndex } = options;
+  const { body } = await callAsApplication(service, (caller) =>
+    callActor(caller, {
+      ...given,
+      ...(idempotencyKey === undefined
+        ? {}
+        : { once: encodeIdempotencyKey(parseIdempotencyKey(idempotencyKey)) }),
+      ...(ifIndex === undefined ? {} : { ifIndex: parseIndex(String(ifIndex), 'ifIndex') ?? 0 }),
+    }),
+  );
+  return new ActorSnapshot(JSON.parse(body));
+}

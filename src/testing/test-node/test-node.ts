@@ -1,0 +1,154 @@
+import type { MachineOf, Machines } from '../../client/machine-types.ts';
+import { checkOptionNames } from '../../client/options.ts';
+import { ExplainedSnapshot } from '../../client/snapshots.ts';
+import { createLogger } from '../../host/log.ts';
+import { admit, readActor } from '../../server/actor-calls.ts';
+import type { Authorize } from '../../server/authorization.ts';
+import {
+  bindCalls,
+  buildActorTypes,
+  callAsApplication,
+  type EmbeddedNode,
+  explainUsageErrors,
+} from '../../server/embedded-node.ts';
+import { checkOptions, isModulePath, type NodeOptions } from '../../server/options.ts';
+import { DURATIONS, durationOf } from '../../util/duration.ts';
+import { VirtualNode } from './virtual-node.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+/** The options that a test node shares with `startNode`. */
+const SHARED = ['authorize', 'allowHost', 'allowOrigin', 'logLevel', 'maxPromises'] as const;
+
+export type TestNodeOptions<A extends Machines = Machines> = Pick<
+  NodeOptions,
+  Exclude<(typeof SHARED)[number], 'authorize'>
+> & {
+  /** Maps each actor type to its machine, or to a list of its versions. */
+  readonly actors: A;
+  /** Decides the requests of `fetch` and `handler`. */
+  readonly authorize?: Authorize<NoInfer<A>> | undefined;
+  /** The time at which the clock starts: a date, its text, or milliseconds since 1970. Default: the present time. */
+  readonly now?: Date | string | number | undefined;
+  /**
+   * How long `advance` waits for a running promise, in real milliseconds. After that, the clock moves on while the
+   * promise runs. Default: 1,000.
+   */
+  readonly promiseWaitMs?: number | undefined;
+};
+
+export type RestartOptions = {
+  /** How long the node is down: milliseconds, or a text such as `2 days`. Default: 0. */
+  readonly outage?: number | string | undefined;
+  /** The machines of the new start, as after a deploy. Default: the same ones. */
+  readonly actors?: Machines | undefined;
+};
+
+/** A node for tests. Each call resolves when all that follows from it at once has happened, also in other actors. */
+export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url'> & {
+  /** The time of the virtual clock, in milliseconds since 1970. */
+  now(): number;
+  /** Reads an actor with its timers and invocations; undefined if it does not exist. */
+  get<T extends keyof A & string>(
+    type: T,
+    id: string,
+  ): Promise<ExplainedSnapshot<MachineOf<A, T>> | undefined>;
+  /**
+   * Moves the clock. Timers, back-offs and timeouts fire in order, each while `Date` shows its time to the machine.
+   * `advance(0)` only waits for the running promises.
+   * @param duration milliseconds, or a text such as `14 days`
+   */
+  advance(duration: number | string): Promise<void>;
+  /** A failover: the node loses its memory, and reads its actors again. Running invocations start again under their keys. */
+  restart(options?: RestartOptions): Promise<void>;
+};
+
+const PROMISE_WAIT_MS = 1000;
+
+/** @see startTestNode */
+export async function openTestNode(given: TestNodeOptions, time: VirtualTime): Promise<TestNode> {
+  const { actors, now: _, promiseWaitMs = PROMISE_WAIT_MS, ...shared } = given;
+  checkOptionNames('startTestNode', given, ['actors', 'now', 'promiseWaitMs', ...SHARED]);
+  const waitMs = parseDuration(promiseWaitMs, 'promiseWaitMs');
+  const options = await explainUsageErrors(async () => checkOptions(shared));
+  const node = new VirtualNode(time, options, createLogger(options.logLevel));
+  let types = await buildTypes(actors);
+  await node.start(types);
+  const turns = new ExclusiveCalls();
+  const getServer = () => {
+    const { http } = node;
+    const request: typeof http.actors.request = (op, bytes) =>
+      http.actors.request(op, bytes).finally(() => time.settle());
+    return { ...http, actors: { ...http.actors, request } };
+  };
+  return {
+    ...bindCalls(getServer),
+    id: options.id,
+    now: time.nowMs,
+    async get(type, id) {
+      await time.settle();
+      const { text } = await callAsApplication(node.http.actors, async (caller) =>
+        readActor(await admit(caller, 'read', type, id), null),
+      );
+      return text === null ? undefined : new ExplainedSnapshot(JSON.parse(text));
+    },
+    advance: (duration) =>
+      turns.run('advance', async () => {
+        const endMs = time.nowMs() + parseDuration(duration, 'the duration');
+        await node.awaitPromises(waitMs);
+        while (time.nowMs() < endMs && !turns.isClosed) {
+          await node.moveClock(endMs);
+          await node.awaitPromises(waitMs);
+        }
+      }),
+    restart: (restart = {}) =>
+      turns.run('restart', async () => {
+        checkOptionNames('restart', restart, ['outage', 'actors']);
+        const endMs = time.nowMs() + parseDuration(restart.outage ?? 0, 'outage');
+        if (restart.actors !== undefined) types = await buildTypes(restart.actors);
+        await node.kill();
+        while (time.nowMs() < endMs) time.moveTowards(endMs);
+        await node.start(types);
+      }),
+    stop: () => turns.close(() => node.kill()),
+  };
+}
+
+/** Lets only one call at a time move the clock or restart the node. */
+class ExclusiveCalls {
+  #running: { readonly name: string; readonly done: Promise<void> } | null = null;
+  #closed: Promise<void> | null = null;
+
+  get isClosed(): boolean {
+    return this.#closed !== null;
+  }
+
+  async run(name: string, call: () => Promise<void>): Promise<void> {
+    if (this.isClosed) throw new Error(`${name}() needs a running node, and this one has stopped`);
+    if (this.#running !== null)
+      throw new Error(`${name}() was called during ${this.#running.name}(); await that call first`);
+    this.#running = { name, done: call() };
+    await this.#running.done.finally(() => {
+      this.#running = null;
+    });
+  }
+
+  /** Runs a last call after the running one. */
+  close(last: () => Promise<void>): Promise<void> {
+    this.#closed ??= Promise.allSettled([this.#running?.done]).then(last);
+    return this.#closed;
+  }
+}
+
+function buildTypes(actors: Machines) {
+  if (typeof actors !== 'object' || actors === null || [actors].flat().some(isModulePath))
+    throw new TypeError(
+      `actors is ${String(actors)}; a test node takes machines by the names of their types, such as { order }`,
+    );
+  return explainUsageErrors(() => buildActorTypes(actors));
+}
+
+function parseDuration(given: unknown, name: string): number {
+  const ms = durationOf(given);
+  if (ms === null) throw new RangeError(`${name} is ${JSON.stringify(given)}; it takes ${DURATIONS}`);
+  return Math.round(ms);
+}
