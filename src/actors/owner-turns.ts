@@ -38,6 +38,7 @@ const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
 const MAX_TURN_STEPS = 128;
 /** The causes that the node runs by itself never reach the user's machine. */
 const NO_CONTEXT = createIdleContext(0);
+const STOPPING: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
 const SWEEP_TIMER = 'waiting jobs';
 /** A job that is still waiting at the second sweep has waited for at least this long. */
 const SWEEP_MS = 125;
@@ -336,17 +337,16 @@ export class Turns {
     if (!queue.isIdle) wake();
   }
 
-  /** Lets an operator's `pause` or `remove` pass the other jobs of an actor, also those in the executor. */
+  /** Lets a job that stops an actor pass its other jobs, also those in the executor. */
   #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
-    const job = actor.queue.find(
-      (one) => isOld(one) && (one.cause.type === 'pause' || one.cause.type === 'remove'),
-    );
-    if (job?.request === undefined || job.request.storedResult !== null) return;
+    const job = actor.queue.find((one) => isOld(one) && STOPPING.includes(one.cause.type));
+    if (job === undefined) return;
     const { cause, result = {} } = this.#decide(job);
     if (result.row === undefined) return;
     this.#abandonTurn(actor);
     actor.queue.splice(actor.queue.indexOf(job), 1);
     this.#host.complete(job, cause, result);
+    this.#removeJobs(actor, (one) => (one.cause.type === 'invocation' ? {} : null));
   }
 
   /** Ends the jobs of an actor that moves to another process, so that the handover does not wait for user code. */

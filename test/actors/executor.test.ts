@@ -10,7 +10,7 @@ import { NO_SANDBOX } from '../../src/actors/executor/ports.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../src/actors/owner-attempts.ts';
 import { listInvocations, parseDetails } from '../../src/actors/record.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
-import { MemoryOwner } from './memory-owner.ts';
+import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 /** What an owner does when its executor is slow, is held or ends. `hostile-actors.test.ts` has real processes. */
 
@@ -244,6 +244,26 @@ describe('actors take turns', () => {
       new Set(['t slow gets events faster than it takes them; send fewer']),
     );
     expect(refused.length + steps.filter((name) => name === 't/slow').length).toBe(40);
+  });
+
+  it('an actor whose callback sends too many events is suspended before it has taken them', async () => {
+    let steps = 0;
+    const flood = fromCallback(({ sendBack }) => {
+      for (let count = 0; count <= 100_000; count += 1) sendBack({ type: 'NOISE' });
+    });
+    const machine = createMachine({
+      id: 't',
+      invoke: { src: flood },
+      on: { NOISE: { actions: () => void steps++ } },
+    });
+    const owner = new MemoryOwner([machine], { nowMs: tickingClock(() => 20) });
+    owner.begin('t/a', { type: 'create' });
+    await owner.run(1000);
+    expect(owner.readActor('t/a')).toMatchObject({
+      status: 'error',
+      output: expect.stringContaining('must send fewer'),
+    });
+    expect(steps).toBeLessThan(1000);
   });
 
   it('the events of a callback delay only their receiver', async () => {
