@@ -51,6 +51,10 @@ export type OutboxMessage = {
   readonly event: string;
   /** The span of the step that has sent it, as in W3C Trace Context. */
   readonly traceparent?: string;
+  /** An application has sent it, with the SQL function `send`. It is validated as a client's event is. */
+  readonly isExternal?: true;
+  /** The plain idempotency key of an external event. */
+  readonly idempotencyKey?: string;
   /** It is a dead letter: the receiver's code did not know the event. Later messages pass it. */
   readonly isUndelivered?: true;
 };

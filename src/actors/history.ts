@@ -53,7 +53,12 @@ function formatEvent(
   event: StepResult['event'],
 ): string {
   // Prefer the event's original text, because the machine may have modified the event object.
-  const sent = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  const sent =
+    cause.type === 'send'
+      ? cause.event
+      : cause.type === 'message'
+        ? (cause.checked?.event ?? cause.message.event)
+        : '';
   const isPlain = sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH;
   if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : sent;
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };

@@ -42,8 +42,11 @@ type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] 
 type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'discarded'>;
 
 export type OutboxHost = {
-  /** Queues a job that delivers the message. The jobs of one receiver must run in order. */
-  deliver(message: OutboxMessage): void;
+  /**
+   * Queues a job that delivers the message. The jobs of one receiver must run in order.
+   * @returns false if the job is queued only later. The window then ends with this message, so that no other passes it
+   */
+  deliver(message: OutboxMessage): boolean;
   notify(notice: Notice): void;
 };
 
@@ -246,7 +249,8 @@ export class Outbox {
       window.open = messages.length;
       const size = messages.reduce((sum, { event }) => sum + event.length, 0);
       this.#resize(window, messages.length, size);
-      for (const message of messages) this.#host.deliver(message);
+      const last = messages.findIndex((message) => !this.#host.deliver(message));
+      if (last !== -1) window.open = last + 1;
       if (messages.length === 0) {
         Object.assign(mailbox, isUndelivered ? { hasUntried: false } : { waiting: 0, characters: 0 });
         this.#close(mailbox);

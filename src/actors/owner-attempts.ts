@@ -114,7 +114,8 @@ export class StepAttempts {
     const { job } = counted;
     const reason = `${MAX_COUNTED_ATTEMPTS + 1} owners have begun this step, and none has finished it; it may end or block its process`;
     counted.attempts = 0;
-    if (job.actor.row === null) job.fault = { reason };
+    const isExternal = job.cause.type === 'message' && job.cause.message.isExternal;
+    if (job.actor.row === null || isExternal) job.fault = { reason };
     else {
       const edit = {
         type: 'suspend',

@@ -2,11 +2,12 @@ import type { ActorRow } from '../../machines/durable/changes.ts';
 import {
   type ActorOperation,
   ERROR,
+  escapeKey,
   type IdempotencyKey,
   isPlainKey,
   type Outcome,
 } from '../../machines/operations.ts';
-import { buildReusedKeyError } from '../protocol/idempotency.ts';
+import { buildReusedKeyError, scopeToTarget } from '../protocol/idempotency.ts';
 import { hash } from '../util/hash.ts';
 import { TransientMap } from '../util/transient-map.ts';
 import { DELETED_VIEW, nameOf } from './record.ts';
@@ -34,6 +35,9 @@ export type Request = {
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
 };
+
+/** The hash of an external event. It matches any request, because `jsonb` does not keep the text of an event. */
+const ANY_REQUEST = 0;
 
 type DeduplicatorHost = {
   submit(name: string, op: ActorOperation, request: Request): void;
@@ -73,17 +77,13 @@ export class Deduplicator {
         storedResult: null,
         reply,
       });
-    const id = `${idempotencyKey.number} ${idempotencyKey.clientId}`;
-    const duplicates = this.#duplicates.get(id);
-    if (duplicates !== undefined) {
-      duplicates.push((index) => {
-        if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
-        // The key was reused for a different actor, which has since moved to another process.
-        else reply(buildReusedKeyError(idempotencyKey), index);
-      });
-      return;
-    }
-    this.#duplicates.set(id, []);
+    const resume = (index: number) => {
+      if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
+      // The key was reused for a different actor, which has since moved to another process.
+      else reply(buildReusedKeyError(idempotencyKey), index);
+    };
+    const release = this.#claim(idempotencyKey, resume);
+    if (release === null) return;
     this.#host.submit(name, op, {
       idempotencyKey,
       plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
@@ -92,12 +92,53 @@ export class Deduplicator {
       startByMs,
       storedResult: null,
       reply: (outcome, index) => {
-        const waiting = this.#duplicates.get(id) ?? [];
-        this.#duplicates.delete(id);
         reply(outcome, index);
-        for (const resume of waiting) resume(index);
+        release(index);
       },
     });
+  }
+
+  /**
+   * Admits an external event that has an idempotency key.
+   * @param submit queues its job
+   * @returns false if it waits for another request with the same key
+   */
+  admitMessage(to: string, key: string, submit: (request: Request) => void): boolean {
+    const idempotencyKey = scopeToTarget({ clientId: escapeKey(key), number: 0, ackedBelow: 0 }, to);
+    const release = this.#claim(idempotencyKey, () => {
+      // Otherwise the actor has moved, and its new owner delivers the event.
+      if (this.#host.canSubmit(to)) this.admitMessage(to, key, submit);
+    });
+    if (release === null) return false;
+    submit({
+      idempotencyKey,
+      plain: { refusalKey: null },
+      hash: ANY_REQUEST,
+      ifIndex: undefined,
+      startByMs: Number.POSITIVE_INFINITY,
+      storedResult: null,
+      reply: (_outcome, index) => release(index),
+    });
+    return true;
+  }
+
+  /**
+   * Marks a key as in flight, and returns the function that releases it. Returns null if it is in flight already.
+   * `resume` is then called at its release.
+   */
+  #claim(key: IdempotencyKey, resume: (index: number) => void): ((index: number) => void) | null {
+    const id = `${key.number} ${key.clientId}`;
+    const duplicates = this.#duplicates.get(id);
+    if (duplicates !== undefined) {
+      duplicates.push(resume);
+      return null;
+    }
+    const waiting: ((index: number) => void)[] = [];
+    this.#duplicates.set(id, waiting);
+    return (index) => {
+      this.#duplicates.delete(id);
+      for (const one of waiting) one(index);
+    };
   }
 }
 
@@ -112,7 +153,7 @@ export function answerRetry(request: Request, row: ActorRow | null, index: numbe
     const text = 'the request was answered before, and its outcome is no longer known';
     return reply({ type: 'error', code: ERROR.timeout, text }, index);
   }
-  if (storedResult.hash !== request.hash)
+  if (storedResult.hash !== request.hash && storedResult.hash !== ANY_REQUEST)
     return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
   const { outcome } = storedResult;
   if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, storedResult.index);

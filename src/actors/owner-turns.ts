@@ -151,7 +151,7 @@ export class Turns {
     if (job.request === undefined && job.cause.type !== 'message')
       return this.#backPressure.holdJob(job, receiver);
     actor.queue.shift();
-    if (job.request === undefined) {
+    if (job.cause.type === 'message') {
       // In memory, the message would take room that the full mailbox needs to get its own messages.
       complete(job, job.cause, { isHeld: true });
       this.#backPressure.holdMessage(actor.name, receiver);
@@ -228,8 +228,9 @@ export class Turns {
 
   #canFollow({ id, actor, cause, request, isRepeat }: Job, first: Job): boolean {
     if (isRepeat && !this.#host.attempts.coversTurn(first)) return false;
+    if (request !== undefined && request.storedResult !== null) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
-    if (cause.type === 'send') return request?.storedResult === null && request.ifIndex === undefined;
+    if (cause.type === 'send') return request?.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;
   }
 

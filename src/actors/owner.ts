@@ -1,4 +1,10 @@
-import { type ActorChange, type ActorRow, bytesOf, outcomeOf } from '../../machines/durable/changes.ts';
+import {
+  type ActorChange,
+  type ActorRow,
+  bytesOf,
+  type OutboxMessage,
+  outcomeOf,
+} from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
 import { RETENTION_MS } from '../protocol/idempotency.ts';
@@ -12,6 +18,7 @@ import { Invocations } from './invocations.ts';
 import { Outbox } from './outbox.ts';
 import { StepAttempts } from './owner-attempts.ts';
 import { ExpirySweeper } from './owner-expiry.ts';
+import { ExternalValidator } from './owner-external.ts';
 import { answerRetry, Deduplicator, type Reply, type Request } from './owner-idempotency.ts';
 import { IndexFill } from './owner-indexes.ts';
 import { MigrationPass } from './owner-migration.ts';
@@ -66,6 +73,7 @@ export class Owner {
   readonly #indexFill: IndexFill;
   readonly #invocations: Invocations;
   readonly #outbox: Outbox;
+  readonly #validator: ExternalValidator;
   readonly #attempts: StepAttempts;
   readonly #turns: Turns;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
@@ -98,14 +106,13 @@ export class Owner {
     this.#expiry = new ExpirySweeper(store, host, queue);
     this.#migration = new MigrationPass(store, host, queue);
     this.#indexFill = new IndexFill(store, host, queue);
-    this.#outbox = new Outbox(store, {
-      deliver: (message) => {
-        const { id, to, traceparent } = message;
-        const isRepeat = host.wallMs() < this.#takenOverMs + TAKEOVER_MS && !id.startsWith(`${epochOf(to)}-`);
-        queue.submit(to, { type: 'message', message, traceparent }, undefined, isRepeat);
-      },
-      notify: (notice) => this.#notices.push(notice),
-    });
+    this.#validator = new ExternalValidator(host);
+    const readMessages: ActorStore['readMessages'] = (query, done) =>
+      store.readMessages(query, (messages) => this.#validator.checkAll(messages, () => done(messages)));
+    this.#outbox = new Outbox(
+      { readMessages, ...(store.share && { share: store.share }) },
+      { deliver: (message) => this.#deliver(message), notify: (notice) => this.#notices.push(notice) },
+    );
     this.#invocations = new Invocations({
       ...host,
       epochOf,
@@ -258,6 +265,7 @@ export class Owner {
     this.#migration.stop();
     this.#indexFill.stop();
     this.#turns.stop();
+    this.#validator.stop();
     this.#queue.stop();
     this.#invocations.close();
     this.#host.executor.detach();
@@ -278,6 +286,19 @@ export class Owner {
         this.#queue.submit(message.name, { type: 'suspend', reason: message.reason });
       else this.#recover(message);
     }
+  }
+
+  /** @see OutboxHost.deliver */
+  #deliver(message: OutboxMessage): boolean {
+    const { id, to, traceparent, idempotencyKey } = message;
+    const isRecent = this.#host.wallMs() < this.#takenOverMs + TAKEOVER_MS;
+    const isRepeat = isRecent && !id.startsWith(`${this.#store.epochOf(to)}-`);
+    const cause = { type: 'message', message, traceparent, checked: this.#validator.get(message) } as const;
+    const submit = (request?: Request) => this.#queue.submit(to, cause, request, isRepeat);
+    if (idempotencyKey !== undefined && this.#queue.holds(to))
+      return this.#deduplicator.admitMessage(to, idempotencyKey, submit);
+    submit();
+    return true;
   }
 
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
@@ -342,7 +363,11 @@ export class Owner {
     if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
     const done = { job, cause, before, result };
     const change = this.#buildChange(done);
-    if (change === null) return this.#finish(done);
+    if (change === null) {
+      // Only an external event has a request and nothing to commit. Its duplicates may go on.
+      job.request?.reply({ type: 'write_ok' }, 0);
+      return this.#finish(done);
+    }
     const bytes = bytesOf(change);
     this.#pending += 1;
     this.#pendingBytes += bytes;
@@ -382,7 +407,8 @@ export class Owner {
       timeMs,
     };
     // A retried request changes nothing. Commit an empty write anyway, to confirm that we still own the actor.
-    if (request !== undefined && request.storedResult !== null) return change;
+    const isRetry = request !== undefined && request.storedResult !== null;
+    if (isRetry && cause.type !== 'message') return change;
     if (row !== undefined) change.row = row;
     if (emitted !== undefined) change.emitted = emitted;
     if (history !== undefined) change.step = history;
@@ -390,7 +416,7 @@ export class Owner {
     const settled = this.#outbox.settle(name, cause, result);
     if (settled !== null) Object.assign(change, settled);
     // The invocations of a recovered actor start only when its earlier writes are committed.
-    else if (request === undefined && row === undefined)
+    else if ((request === undefined || cause.type === 'message') && row === undefined)
       return cause.type === 'recover' && actor.writes > 0 ? change : null;
     const record = request && this.#buildRecord(name, request, cause, result);
     if (record !== undefined) change.request = record;
@@ -407,6 +433,8 @@ export class Owner {
   ): ActorChange['request'] {
     const { refusal } = result;
     if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
+    if (cause.type === 'message' && (result.row === undefined || result.isHeld || result.isIgnored))
+      return undefined;
     const outcome = outcomeWithoutStep(cause, result);
     const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     if (plain === undefined) return record;

@@ -66,7 +66,7 @@ export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'replace'; readonly state: string }
   /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
   | { readonly type: 'fire'; readonly timer?: string | undefined }
-  | { readonly type: 'message'; readonly message: OutboxMessage }
+  | { readonly type: 'message'; readonly message: OutboxMessage; readonly checked?: Checked | undefined }
   | { readonly type: 'timer'; readonly key: string }
   /** An event sent asynchronously by an invocation or an action. See `StepContext.sendLater`. */
   | {
@@ -76,6 +76,16 @@ export type Cause = { readonly traceparent?: string | undefined } & (
       readonly event: AnyEventObject;
     }
 );
+
+/** The result of validating an external event. */
+export type Checked = {
+  /** Why the event cannot be delivered. */
+  readonly problem?: string;
+  /** Why it cannot create its actor. */
+  readonly creationProblem?: string | undefined;
+  /** The event as its schema has parsed it, encoded. */
+  readonly event?: string | undefined;
+};
 
 /** Internal jobs that the runtime handles itself, without running user code. */
 export type Edit =
@@ -160,6 +170,9 @@ export function step(
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
   if (cause.type === 'index') return row === null ? {} : reindex(types, type, name, row, context, fault);
+  const { problem, creationProblem } = (cause.type === 'message' && cause.checked) || {};
+  if (problem !== undefined) return { unknown: problem };
+  if (creationProblem !== undefined && row === null) return { unknown: creationProblem };
   // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
   const resting = restingStateOf(row);
@@ -364,8 +377,11 @@ function runMachine(
       !isOwn && error instanceof Error && typeof error.stack === 'string'
         ? hideCredentials(error.stack)
         : fault?.stack;
-    const ended = { type: isReading ? 'step.unreadable' : 'step.failed' } as const;
-    return { ended, event, failure: { text, isUnreadable: isReading, stack } };
+    const failure = { text, isUnreadable: isReading, stack };
+    // Like a client's event, an external one must not suspend its actor. No client waits for a refusal, so it is kept.
+    if (cause.type === 'message' && cause.message.isExternal && !isReading)
+      return { ended: UNKNOWN, unknown: text, event, failure };
+    return { ended: { type: isReading ? 'step.unreadable' : 'step.failed' }, event, failure };
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
@@ -417,7 +433,8 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
     return { event, run: () => live.deliver(to, event) };
   }
-  if (cause.type === 'message') return prepareMessage(live, cause.message);
+  if (cause.type === 'message')
+    return prepareMessage(live, { ...cause.message, event: cause.checked?.event ?? cause.message.event });
   if (cause.type !== 'send') return null;
   const event = codec.decode(cause.event, live) as AnyEventObject;
   return { event, run: () => !environment.refusesEvent(event.type) && live.deliver([live.name], event) };

@@ -9,13 +9,14 @@ import { traceRequest } from '../actors/actor-monitor.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { type ActorType, knowsEvent } from '../actors/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../actors/errors.ts';
+import type { Validation } from '../actors/executor/validation.ts';
 import { buildUnknownEventError } from '../actors/reads.ts';
 import { answerText, nameOf } from '../actors/record.ts';
 import type { Issue } from '../actors/schemas.ts';
 import { isFields } from '../protocol/values.ts';
 import type { Question } from './authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from './disclosure.ts';
-import { callExecutor, type Validation } from './executor/calls.ts';
+import { callExecutor } from './executor/calls.ts';
 import { checkKey, scopeNumberedKey } from './headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from './route-helpers.ts';
 

@@ -258,7 +258,7 @@ describe('the outbox', () => {
           event,
         })),
       );
-    const outbox = new Outbox({ readMessages }, { deliver: (one) => delivered.push(one), notify() {} });
+    const outbox = new Outbox({ readMessages }, { deliver: (one) => delivered.push(one) > 0, notify() {} });
     const add = (to: string, waiting: number) =>
       outbox.add([{ to, waiting, characters: waiting * size, undelivered: 0 }]);
     for (const id of range(receivers)) add(`b/${id}`, count);

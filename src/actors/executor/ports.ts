@@ -11,7 +11,7 @@ export type RunnerHost = {
   readonly sandbox: Sandbox;
   readonly timers: Timers;
   readonly tracer?: ActorTracer | undefined;
-  /** Further functions that the node can call, besides `show`. They may return a promise. */
+  /** Further functions that the node can call, besides `show` and `validate`. They may return a promise. */
   readonly calls?: { readonly [method: string]: (argument: never) => unknown };
   /** Monotonic time in milliseconds. */
   nowMs(): number;

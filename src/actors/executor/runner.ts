@@ -10,6 +10,7 @@ import { describeError, plainText } from '../values.ts';
 import { Attempts } from './attempts.ts';
 import type { RunnerHost } from './ports.ts';
 import type { Command, JobCause, Report, ShowCall, StepOrder, StepReport, Turn } from './protocol.ts';
+import { type ValidateCall, validateField } from './validation.ts';
 
 /** An actor's turn ends after this long, so that other actors run. */
 const TURN_MS = 10;
@@ -182,7 +183,8 @@ export class Runner {
   #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
     const { sandbox, calls, types, wallMs } = this.#host;
     const showActor = ({ name, row }: ShowCall) => show(types, name, row, createIdleContext(wallMs()));
-    const called = method === 'show' ? showActor : calls?.[method];
+    const validate = (call: ValidateCall) => validateField(types, call);
+    const called = method === 'show' ? showActor : method === 'validate' ? validate : calls?.[method];
     const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
     const fail = (error: unknown) => this.#report({ type: 'return', id, failure: describeError(error) });
     let value: unknown;

@@ -1,31 +1,11 @@
 import type { IncomingMessage } from 'node:http';
-import type { AnyEventObject } from 'xstate';
 import type { ActorTypes } from '../../actors/actor-types.ts';
 import { unavailable } from '../../actors/errors.ts';
 import type { Executor, Returned } from '../../actors/executor/executor.ts';
-import { type Issue, validate, validateEvent } from '../../actors/schemas.ts';
-import { Unstorable } from '../../actors/values.ts';
-import { isFields } from '../../protocol/values.ts';
+import type { ValidateCall, Validation } from '../../actors/executor/validation.ts';
 import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from '../authorization.ts';
 
 /** The user's code that the HTTP server needs: schemas and the `authorize` hook. It runs in the executor. */
-
-/** Asks to validate an event or an input, as `Codec` has encoded it. */
-export type ValidateCall = {
-  readonly type: string;
-  readonly id: string;
-  readonly field: 'event' | 'input';
-  /** Null for an input that was left out. */
-  readonly text: string | null;
-};
-
-export type Validation = {
-  /** The parsed value, encoded; null if the machine has no schema for it, or if there are issues. */
-  readonly text: string | null;
-  readonly issues?: readonly Issue[];
-  /** For an event: why the input `{ id }`, with which the event would create its actor, is invalid. */
-  readonly implicitIssues?: readonly Issue[] | undefined;
-};
 
 /** A copy of a request for a hook in another process. Calls with the same `id` share one object. */
 type RequestCopy = Pick<IncomingMessage, 'method' | 'url'> & {
@@ -43,13 +23,12 @@ const MAX_REQUESTS = 1000;
 
 export function createServerCalls(types: ActorTypes) {
   return {
-    validate: (call: ValidateCall) => validateField(types, call),
     describeSchemas: async () => (await import('../json-schemas.ts')).describeSchemas(types),
     ...createHookCalls(types),
   };
 }
 
-type ServerCalls = ReturnType<typeof createServerCalls>;
+type ServerCalls = ReturnType<typeof createServerCalls> & { validate(call: ValidateCall): Validation };
 
 /**
  * Calls a function in the executor.
@@ -65,42 +44,6 @@ export async function callExecutor<Method extends keyof ServerCalls>(
   const returned = await new Promise<Result>((resolve) => executor.call(method, argument, resolve as never));
   if (returned.failure !== undefined && returned.isLost) throw unavailable(returned.failure);
   return returned;
-}
-
-async function validateField(
-  types: ActorTypes,
-  { type, id, field, text }: ValidateCall,
-): Promise<Validation> {
-  const { schemas, isExplicit = true } = types.get(type) ?? {};
-  const { input, events } = schemas ?? {};
-  const value = text === null ? { id } : types.codec.decode(text);
-  const parsed =
-    field === 'input'
-      ? input && (await validate(input, value))
-      : events && (await validateEvent(events, value as AnyEventObject));
-  if (parsed?.issues !== undefined) return { text: null, issues: parsed.issues };
-  const implicit =
-    field === 'event' && input !== undefined && !isExplicit ? await validate(input, { id }) : undefined;
-  if (parsed === undefined) return { text: null, implicitIssues: implicit?.issues };
-  if (field === 'event' && !isClientEvent(parsed.value))
-    return {
-      text: null,
-      issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }],
-    };
-  try {
-    return {
-      text: types.codec.encode(parsed.value, (path) => field + path),
-      implicitIssues: implicit?.issues,
-    };
-  } catch (error) {
-    if (!(error instanceof Unstorable)) throw error;
-    return { text: null, issues: [{ path: [], message: error.message }] };
-  }
-}
-
-function isClientEvent(event: unknown): boolean {
-  if (!isFields(event) || typeof event.type !== 'string' || event.type === '') return false;
-  return !event.type.startsWith('xstate.') || event.type === 'xstate.route';
 }
 
 /** The executor's side of `createRemoteHook`. */

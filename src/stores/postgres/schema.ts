@@ -230,7 +230,9 @@ create function awaits_leases() returns boolean ${WRITES} as $$ begin
 end $$;
 
 create function abort_restore() returns void ${WRITES} as $$ begin
-  truncate actor_rows, summaries, index_entries, steps, garbage, requests, outbox;
+  truncate actor_rows, summaries, index_entries, steps, garbage, requests;
+  -- Restored messages have the position 0. Applications may have sent others meanwhile.
+  delete from outbox where position = 0;
   update store set restore_time = null, restore_parts = -1 where is_one;
 end $$;
 
@@ -743,5 +745,64 @@ create view waiting_events as
   from outbox, as_jsonb(message) sent;
 `;
 
+/** The interface for applications. Its limits are those of HTTP. */
+const SEND = String.raw`
+-- The same as partitionOf in rows.ts: FNV-1a of the name's UTF-16 code units, and the finalizer of MurmurHash3.
+create function partition_of(name text) returns smallint language plpgsql immutable strict as $$
+declare
+  bytes constant bytea := convert_to(name, 'UTF8');
+  word constant bigint := 4294967296;
+  hash bigint := 2166136261;
+  place int := 0;
+  width int;
+  code int;
+begin
+  while place < length(bytes) loop
+    code := get_byte(bytes, place);
+    width := case when code < 128 then 1 when code < 224 then 2 when code < 240 then 3 else 4 end;
+    if width > 1 then code := code & (127 >> width); end if;
+    for later in 1 .. width - 1 loop
+      code := (code << 6) | (get_byte(bytes, place + later) & 63);
+    end loop;
+    place := place + width;
+    if code > 65535 then
+      hash := (hash # (55296 + ((code - 65536) >> 10))) * 16777619 % word;
+      code := 56320 + (code & 1023);
+    end if;
+    hash := (hash # code) * 16777619 % word;
+  end loop;
+  hash := (hash # (hash >> 16))::numeric * 2246822507 % word;
+  hash := (hash # (hash >> 13))::numeric * 3266489909 % word;
+  return (hash # (hash >> 16)) & 255;
+end $$;
+
+-- Puts an event into the outbox, within the caller's transaction. It reads no table and locks no row, so it neither
+-- waits for workers nor holds them up. The receiver's owner validates the event, and looks its key up.
+create function send(type text, id text, event jsonb, idempotency_key text default null) returns void
+language plpgsql security definer set search_path = $schema, pg_temp as $$
+declare
+  name constant text := replace(replace(type, '%', '%25'), '/', '%2F') || '/' || id;
+  message_id constant text := gen_random_uuid();
+  -- Readers of dead letters expect an object with a type.
+  body constant text := case when jsonb_typeof(event -> 'type') = 'string' then event
+    else jsonb_build_object('type', '', 'malformed', event) end;
+  problem constant text := case
+    when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
+    when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
+    when length(idempotency_key) not between 1 and 255 then 'idempotency_key must be null, or have 1 to 255 characters'
+    when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body)) end;
+begin
+  if problem is not null then
+    raise 'cannot send to % %: %', quote_nullable(left(type, 60)), quote_nullable(left(id, 60)), problem
+      using errcode = 'invalid_parameter_value';
+  end if;
+  insert into outbox (position, index, place, id, receiver, partition, characters, message) values (
+    nextval('outbox_position'), 0, 0, message_id, replace(name, E'\x01', E'\x01' || '1'), partition_of(name), length(body),
+    json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body,
+      'isExternal', true, 'idempotencyKey', idempotency_key)));
+end $$;
+revoke execute on function send from public;
+`;
+
 /** The SQL of each migration. `MIGRATIONS[n]` upgrades the schema from version `n` to version `n + 1`. */
-export const MIGRATIONS: readonly string[] = [TABLES + SESSIONS + COMMITS + QUERIES + VIEWS];
+export const MIGRATIONS: readonly string[] = [TABLES + SESSIONS + COMMITS + QUERIES + VIEWS + SEND];
