@@ -337,7 +337,7 @@ describe('a step that ends each of its owners', () => {
   it('is found among many inherited messages for one actor, which otherwise share one attempt', async () => {
     let runs = 0;
     const tell = (_: unknown, number: number) =>
-      sendTo(({ system }) => system.get('t/busy'), { type: 'HIT', number });
+      sendTo(({ system }) => system.get('t/busy'), { type: 'HIT', number } as never);
     const hit = assign(({ context, event }) => {
       if (event.number === 90) {
         runs += 1;
