@@ -100,6 +100,8 @@ export type TransitionModel = {
   readonly description: string;
   /** In an overview, the text that replaces the event and the guard. */
   readonly words?: string | undefined;
+  /** In a compact drawing, the part of the target's path that no arrow shows. */
+  readonly leadsTo?: string | undefined;
 };
 
 export function modelOf({ machine, ...about }: Subject): ChartModel {

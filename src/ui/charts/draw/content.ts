@@ -68,7 +68,12 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   function transitionWords(event: readonly Span[][], transition: TransitionModel): Span[][] {
-    return [...event, ...conditionWords(transition), ...actionWords(transition.actions)];
+    return [
+      ...event,
+      ...conditionWords(transition),
+      ...targetWords(transition),
+      ...actionWords(transition.actions),
+    ];
   }
 
   /** The label of an arrow, with a row for each of its transitions. */
@@ -102,7 +107,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
         ...eventWord(transition),
         ...(index === group.length - 1 ? [] : [{ role: 'mark', text: ',' } as const]),
       ]);
-      const isIgnored = first.actions.length === 0 && first.guard === null;
+      const isIgnored = first.actions.length === 0 && first.guard === null && first.leadsTo === undefined;
       return isIgnored
         ? row([keyword('ignores'), ...events], group)
         : row(transitionWords(events, first), group);
@@ -158,6 +163,10 @@ function conditionWords({ guard, index, words: said }: TransitionModel): Span[][
   return index === 0 ? [] : [[{ role: 'mark', text: '[else]' }]];
 }
 
+function targetWords({ leadsTo }: TransitionModel): Span[][] {
+  return leadsTo === undefined ? [] : [[{ role: 'words', text: `→ ${leadsTo}` }]];
+}
+
 /** The first words of an arrow's label: the event, or the text from an overview, which may be broken into lines. */
 function eventWords(transition: TransitionModel): Span[][] {
   return transition.words === undefined ? [eventWord(transition)] : words('words', transition.words);
@@ -172,9 +181,9 @@ function eventWord({ event, label }: TransitionModel): Span[] {
 function alike(transitions: readonly TransitionModel[]): TransitionModel[][] {
   const groups = new Map<string, TransitionModel[]>();
   for (const transition of transitions) {
-    const { event, guard, actions } = transition;
+    const { event, guard, actions, leadsTo } = transition;
     const isOnly = transitions.filter((other) => other.event === event).length === 1;
-    const key = JSON.stringify([guard, actions, isOnly ? '' : event]);
+    const key = JSON.stringify([guard, actions, leadsTo, isOnly ? '' : event]);
     groups.set(key, [...(groups.get(key) ?? []), transition]);
   }
   return [...groups.values()];

@@ -26,6 +26,8 @@ export type Part = {
   leastWidth(state: StateModel): number;
   /** The greatest width for regions that are placed in rows. */
   readonly rowWidth: number;
+  /** Whether a long sequence of states may continue in further rows. */
+  readonly wraps: boolean;
 };
 
 const DOT: Size = { width: 12, height: 12 };
@@ -73,13 +75,17 @@ const IN_ROWS: LayoutOptions = {
 /** Distributes the arrows evenly. The library fails if a box has an arrow to itself and movable ports. */
 const RIGID: LayoutOptions = { 'elk.layered.nodePlacement.networkSimplex.nodeFlexibility': 'NONE' };
 
+/** Cuts a long sequence of layers into rows. */
+const WRAPPED: LayoutOptions = { 'elk.layered.wrapping.strategy': 'MULTI_EDGE', 'elk.aspectRatio': '1.5' };
+
 const ON_THE_LINE: LayoutOptions = { 'elk.edgeLabels.inline': 'true' };
 
 /** The graph of a part: its top state with all inner states that are not laid out yet. */
 export function graphOf(part: Part, direction: Direction): ElkNode {
   const { top, arrows, done, textOf, isOverview } = part;
   const isInRows =
-    top.type === 'parallel' &&
+    top.children.length > 0 &&
+    top.initial === null &&
     arrows.length === 0 &&
     top.children.every(({ id, children }) => done.has(id) || children.length === 0);
 
@@ -114,6 +120,7 @@ export function graphOf(part: Part, direction: Direction): ElkNode {
       children: [...marks, ...state.children.map(nodeOf)],
       layoutOptions: {
         ...(isInRows ? rows : SPACING),
+        ...(part.wraps && WRAPPED),
         ...layoutOptions,
         ...(isOverview && state.path === '' ? {} : frameOptions(state, text)),
       },

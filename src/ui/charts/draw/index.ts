@@ -1,6 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import { type ChartModel, modelOf } from '../../../runtime/introspection/model.ts';
 import { overviewOf } from '../overview.ts';
+import { compactOf, isLarge } from './compact.ts';
 import { layout } from './layout.ts';
 import { svgOf } from './svg.ts';
 
@@ -30,7 +31,8 @@ const drawings = new WeakMap<ChartModel, Promise<string>>();
 export function drawModel(chart: ChartModel): Promise<string> {
   const known = drawings.get(chart);
   if (known !== undefined) return known;
-  const drawing = layout(chart).then((scene) => svgOf(chart, scene));
+  const shown = isLarge(chart) ? compactOf(chart) : chart;
+  const drawing = layout(shown).then((scene) => svgOf(shown, scene));
   drawings.set(chart, drawing);
   return drawing;
 }

@@ -1,8 +1,9 @@
 import type { ELK, ElkNode } from 'elkjs/lib/elk-api.js';
 import { type ChartModel, type StateModel, withInner } from '../../../runtime/introspection/model.ts';
 import { type Arrow, arrowsOf } from './arrows.ts';
+import { isLarge, isLong } from './compact.ts';
 import { type Content, writer } from './content.ts';
-import { moved, type Point, type Rect, type Size, straightened } from './geometry.ts';
+import { moved, overlap, type Point, type Rect, type Size, straightened } from './geometry.ts';
 import { type Direction, graphOf } from './graph.ts';
 
 /** The positions of all elements of a drawing. */
@@ -75,6 +76,18 @@ function widestOf(chart: ChartModel, top: StateModel): number {
   return top === chart.root ? pageWidth : partWidth;
 }
 
+/** The ratio of width to height that a large chart should have. */
+const SCREEN_RATIO = 1.5;
+
+/** For each alternative of a plan: the square of the width for boxes in rows, as a multiple of their area. */
+const ROW_SHAPES = [1.6, 2.4, 3.6];
+
+/** A large chart fits no page. It should have a small area, and about the shape of a screen. */
+function costOnScreen({ width, height }: Size): number {
+  const ratio = width / height / SCREEN_RATIO;
+  return width * height * (1 + 0.15 * Math.max(ratio, 1 / ratio));
+}
+
 async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise<Scene> {
   const inner: [StateModel, Scene][] = [];
   for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
@@ -87,9 +100,12 @@ async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise
   const done = new Map(inner.map(([{ id }, scene]) => [id, scene]));
   const { ways } = planOf(chart);
   const widest = widestOf(chart, top);
-  const cost = ({ width, height }: Size) => height + 4 * Math.max(0, width - widest);
-  for (const way of ways) scenes.push(await layoutInOneWay(elk, chart, top, done, way));
-  return scenes.reduce((best, scene) => (cost(scene) < cost(best) ? scene : best));
+  const costOnPage = ({ width, height }: Size) => height + 4 * Math.max(0, width - widest);
+  const cost = isLarge(chart) ? costOnScreen : costOnPage;
+  for (const way of ways.keys()) scenes.push(await layoutInOneWay(elk, chart, top, done, way));
+  return scenes
+    .filter((scene, way) => way === 0 || isConnected(scene))
+    .reduce((best, scene) => (cost(scene) < cost(best) ? scene : best));
 }
 
 /**
@@ -101,12 +117,18 @@ async function layoutInOneWay(
   chart: ChartModel,
   top: StateModel,
   done: ReadonlyMap<string, Scene>,
-  [direction, room]: Plan['ways'][number],
+  way: number,
 ): Promise<Scene> {
+  const [direction, room] = planOf(chart).ways[way] as Plan['ways'][number];
   const write = writer(chart);
   const all = arrowsOf(chart, (transitions) => write.label(transitions, room.label));
   const arrows = all.filter((arrow) => belongs(arrow, top, done));
-  const rowWidth = widestOf(chart, top);
+  const area = [...done.values()].reduce((sum, { width, height }) => sum + width * height, 0);
+  const rowWidth = Math.max(
+    widestOf(chart, top),
+    isLarge(chart) ? Math.sqrt((ROW_SHAPES[way] as number) * area) : 0,
+  );
+  const wraps = isLarge(chart) && direction === 'RIGHT' && isLong(top);
   const contentsWith = (widths: ReadonlyMap<string, number>) =>
     new Map(
       withInner(top).map((state) => {
@@ -118,7 +140,10 @@ async function layoutInOneWay(
     const textOf = (state: StateModel) => contents.get(state.id) as Content;
     const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
     const graph = await elk.layout(
-      graphOf({ isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth }, direction),
+      graphOf(
+        { isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth, wraps },
+        direction,
+      ),
     );
     return sceneOf(graph, arrows, contents, done);
   };
@@ -131,6 +156,16 @@ async function layoutInOneWay(
     return width === before?.width && height === before.height;
   });
   return isSettled ? first : run(wider, widths);
+}
+
+/** Whether each arrow reaches its target. The library loses a part of an arrow that it wraps more than once. */
+function isConnected({ arrows, lines, rects }: Scene): boolean {
+  const touches = (point: Point | undefined, id: string) =>
+    point !== undefined &&
+    overlap({ x: point.x - 1, y: point.y - 1, width: 2, height: 2 }, rects.get(id) as Rect);
+  return arrows.every(({ from, lines: own }) =>
+    own.every(({ id, to }) => touches(lines.get(id)?.[0], from) && touches(lines.get(id)?.at(-1), to)),
+  );
 }
 
 /** Reads the result of the library, and inserts the parts that were laid out before. */

@@ -11,7 +11,7 @@ import { type Content, ROLES } from './content.ts';
 import { moved, overlap, type Point, type Rect, spanned } from './geometry.ts';
 import type { Scene } from './layout.ts';
 import { STYLE } from './style.ts';
-import { LINE_HEIGHT, type Line, measure, type Span } from './text.ts';
+import { LINE_HEIGHT, type Line, measure, type Role, type Span } from './text.ts';
 
 /**
  * Writes a drawing as SVG. Numbers are rounded to a tenth of a pixel, so that the same chart always gives the same
@@ -175,6 +175,27 @@ function lineOf({ spans, width }: Line, x: number, y: number, anchor: 'start' | 
   const end = anchor === 'end' ? ' text-anchor="end"' : '';
   return `<text x="${n(x)}" y="${n(y)}"${end} textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${pieces.join('')}</text>`;
 }
+
+/**
+ * Gives each piece of each line its own position and width. resvg ignores the `textLength` of a line that has pieces, so
+ * a wide font would leave its box. The SVG format keeps whole lines, which browsers set better.
+ */
+export function withFittedSpans(svg: string): string {
+  const line = /<text x="([^"]*)" y="([^"]*)"( text-anchor="end")? textLength="([^"]*)" [^>]*>(.*?)<\/text>/g;
+  return svg.replace(line, (_line, start: string, y: string, isEnd, length: string, pieces: string) => {
+    let x = Number(start) - (isEnd ? Number(length) : 0);
+    const fitted = pieces.replace(/<tspan class="(\w+)">(.*?)</g, (_piece, role: Role, text: string) => {
+      const width = measure([
+        { role, text: text.replace(/&(\w+|#\d+);/g, (entity) => UNESCAPED.get(entity) ?? entity) },
+      ]);
+      x += width;
+      return `<tspan class="${role}" x="${n(x - width)}" textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${text}<`;
+    });
+    return `<text y="${y}">${fitted}</text>`;
+  });
+}
+
+const UNESCAPED = new Map([...'&<>"\''].map((letter) => [escaped(letter), letter]));
 
 /** A line with round corners, and the tip of an arrow at its end. */
 function wayOf(points: readonly Point[]): string {
