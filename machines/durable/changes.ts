@@ -22,6 +22,8 @@ export type ActorSummary = {
   readonly version: string;
   /** Tells which code has computed the actor's indexed fields. See `src/actors/indexes.ts`. */
   readonly stamp?: string;
+  /** The actor is active, and one of its open invocations has failed and gets another attempt. */
+  readonly isRetrying?: boolean;
 };
 
 export type FieldValue = string | number | boolean | null;
@@ -153,13 +155,16 @@ export function readFields(details: string): IndexedFields | null {
   }
 }
 
+/** The counter of an invocation. The application's data cannot match, because `details` hold them as an escaped text. */
+const FAILURES = /[{,]"failures":[1-9]/;
+
 function readStamp(details: string): string {
   const start = details.indexOf(FIELDS_END) + FIELDS_END.length;
   return details.slice(start, details.indexOf('"', start));
 }
 
 /** Every node calls this for each row, so a malformed one must not throw. */
-export function summaryOf({ view, details }: ActorRow): ActorSummary {
+export function summaryOf({ view, details, needsRecovery }: ActorRow): ActorSummary {
   try {
     const { value = null, status } = headOf(view);
     const version = details === '' ? undefined : /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
@@ -167,6 +172,7 @@ export function summaryOf({ view, details }: ActorRow): ActorSummary {
       value: canonical(value),
       status: `${status}` as const,
       version: version ? JSON.parse(version) : '',
+      ...(needsRecovery && status === 'active' && FAILURES.test(details) && { isRetrying: true }),
     };
     return FIELDS_START.test(details) ? { ...summary, stamp: readStamp(details) } : summary;
   } catch {

@@ -117,6 +117,8 @@ export type ActorFilter = {
   readonly version?: string | undefined;
   /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
+  /** Matches the actors that retry an invocation. */
+  readonly retrying?: true | undefined;
   /** One or more conditions on indexed fields. */
   readonly where?: readonly FieldCondition[] | undefined;
 };
@@ -130,6 +132,8 @@ type Summary = {
   readonly status: ActorView['status'];
   readonly version: string | null;
   readonly since: number | null;
+  /** @see ActorSummary.isRetrying */
+  readonly retrying?: true;
 };
 
 export type ListedActor = Summary & {
@@ -149,15 +153,28 @@ export type FoundActor = {
  */
 export type ActorCount = Summary & { readonly count: number };
 
-export function describeSummary({ value, status, version }: ActorSummary, sinceMs: number): Summary {
-  return { value: JSON.parse(value), status, version: version || null, since: sinceMs || null };
+export function describeSummary(
+  { value, status, version, isRetrying }: ActorSummary,
+  sinceMs: number,
+): Summary {
+  return {
+    value: JSON.parse(value),
+    status,
+    version: version || null,
+    since: sinceMs || null,
+    ...(isRetrying && { retrying: true }),
+  };
 }
 
 /** Reports whether an actor summary matches the filter. The filter's `beforeMs` and `where` are not checked here. */
-export function matchesFilter({ state, status, version }: ActorFilter, summary: ActorSummary): boolean {
+export function matchesFilter(
+  { state, status, version, retrying }: ActorFilter,
+  summary: ActorSummary,
+): boolean {
   return (
     summary.status === (status ?? summary.status) &&
     summary.version === (version ?? summary.version) &&
+    (retrying === undefined || summary.isRetrying === true) &&
     (state === undefined || isActiveIn(JSON.parse(summary.value), state.split('.')))
   );
 }

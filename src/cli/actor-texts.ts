@@ -17,6 +17,7 @@ export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 export const actors = (count: number) => counted(count, 'actor');
 const span = (lengthMs: number) => (lengthMs < 1000 ? 'less than a second' : ms(lengthMs, { long: true }));
 const age = (since: number | null) => (since === null ? '-' : span(wallMs() - since));
+const statusText = (status: string, isRetrying = false) => (isRetrying ? `${status} (retrying)` : status);
 const stateOf = (value: unknown) => stateText(value as never) || '-';
 
 /** Clients choose ids and events, and must not control the terminal of an operator. */
@@ -54,9 +55,24 @@ export class Table {
   }
 }
 
-export function listRow({ id, value, status, version, since, fields }: ListedActor): readonly string[] {
+export function listRow({
+  id,
+  value,
+  status,
+  retrying,
+  version,
+  since,
+  fields,
+}: ListedActor): readonly string[] {
   const pairs = Object.entries(fields).map(([name, field]) => `${name}=${shortened(String(field), 60)}`);
-  return [id, stateOf(value), status, version ?? '-', age(since), pairs.join(' ') || '-'];
+  return [
+    id,
+    stateOf(value),
+    statusText(status, retrying),
+    version ?? '-',
+    age(since),
+    pairs.join(' ') || '-',
+  ];
 }
 
 export function stepRow({
@@ -86,10 +102,10 @@ export function stepRow({
 
 export function countText(groups: readonly CountedGroup[], total: number): string {
   if (total === 0) return actors(0);
-  const rows = groups.map(({ type, value, status, version, count, since }) => [
+  const rows = groups.map(({ type, value, status, retrying, version, count, since }) => [
     type,
     stateOf(value),
-    status,
+    statusText(status, retrying),
     version ?? '-',
     formatNumber(count).padStart(Math.max(5, formatNumber(total).length)),
     age(since),

@@ -36,7 +36,10 @@ export type ActorListOptions<M extends AnyStateMachine = AnyStateMachine> = Acto
 type Summary<M extends AnyStateMachine> = Pick<
   ExplainedSnapshot<M>,
   'value' | 'status' | 'version' | 'since'
->;
+> & {
+  /** Present if the actor is active, and retries an invocation that has failed. */
+  readonly retrying?: true;
+};
 
 /** An actor in a list, without its context. */
 export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = Summary<M> & {

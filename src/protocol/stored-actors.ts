@@ -25,15 +25,19 @@ export function timeField(ms: number): string {
   return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER)).padStart(TIME_DIGITS, '0');
 }
 
-/** A short name for a group: the actors of one type that have the same status, state value, version and stamp. */
-export function groupKey(type: string, { status, value, version, stamp }: ActorSummary): string {
-  const text = `${type}${status} ${value} ${version}${stamp ?? ''}`;
+/** A short name for a group: the actors of one type that have the same summary. */
+export function groupKey(type: string, { status, value, version, stamp, isRetrying }: ActorSummary): string {
+  const text = `${type}${status} ${value} ${version}${stamp ?? ''}${isRetrying ? ' retrying' : ''}`;
   return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
 }
 
 /** Reports whether two actors of a type are in the same group. A summary is missing if its actor does not exist. */
 export function isSameSummary(a?: ActorSummary | null, b?: ActorSummary | null): boolean {
   return (
-    a?.value === b?.value && a?.status === b?.status && a?.version === b?.version && a?.stamp === b?.stamp
+    a?.value === b?.value &&
+    a?.status === b?.status &&
+    a?.version === b?.version &&
+    a?.stamp === b?.stamp &&
+    a?.isRetrying === b?.isRetrying
   );
 }

@@ -76,11 +76,18 @@ export async function countActors(
 ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }> {
   const { caller, type, filter, seen } = selection;
   const groups = new Map<string, ActorCount>();
-  const add = ({ value, status, version, since }: Omit<ActorCount, 'count'>, count: number) => {
-    const key = JSON.stringify([value, status, version]);
+  const add = ({ value, status, version, since, retrying }: Omit<ActorCount, 'count'>, count: number) => {
+    const key = JSON.stringify([value, status, version, retrying]);
     const known = groups.get(key) ?? { since, count: 0 };
     const oldest = Math.min(known.since ?? 0, since ?? 0) || null;
-    groups.set(key, { value, status, version, since: oldest, count: known.count + count });
+    groups.set(key, {
+      value,
+      status,
+      version,
+      since: oldest,
+      ...(retrying && { retrying }),
+      count: known.count + count,
+    });
   };
   let index = 0;
   if (filter.where === undefined) {

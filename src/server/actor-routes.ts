@@ -42,7 +42,7 @@ import { QUERIES } from './route-schemas.ts';
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
 const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard', 'migrate'] as const;
-const FILTERS = ['state', 'status', 'version', 'olderThan'] as const;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
 
@@ -255,12 +255,14 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
  * actors that it has already changed.
  */
 function parseSelection(
-  { state, status, version, olderThan }: { readonly [name in (typeof FILTERS)[number]]?: string },
+  { state, status, version, olderThan, retrying }: { readonly [name in (typeof FILTERS)[number]]?: string },
   given: string | null,
 ): { readonly filter: ActorFilter; readonly after: string | null; buildCursor(position: string): string } {
   checkStatus(status);
-  if (olderThan === undefined)
-    return { filter: { state, status, version }, after: given, buildCursor: (id) => id };
+  if (retrying !== undefined && retrying !== 'true')
+    throw malformed(`retrying is ${JSON.stringify(retrying)}; it takes only true`);
+  const filter: ActorFilter = { state, status, version, retrying: retrying === 'true' || undefined };
+  if (olderThan === undefined) return { filter, after: given, buildCursor: (id) => id };
   const ageMs = durationOf(olderThan);
   if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
   const [, first, after = null] = /^(\d+)\/(\d+\/.+)$/s.exec(given ?? '') ?? [];
@@ -273,7 +275,7 @@ function parseSelection(
     Number(first ?? Number.POSITIVE_INFINITY),
   );
   return {
-    filter: { state, status, version, beforeMs },
+    filter: { ...filter, beforeMs },
     after,
     buildCursor: (position) => `${beforeMs}/${position}`,
   };

@@ -18,7 +18,8 @@ export function addConsoleRoutes(routes: RouteContext): void {
   // data, and prompts the user for a token.
   const everybody = { GET: null } as const;
   // A relative redirect also works when the node is mounted under a path prefix.
-  addResource(routes, '/ui', { GET: (_request, reply) => reply.redirect('ui/') }, everybody);
+  for (const path of ['/', '/ui'])
+    addResource(routes, path, { GET: (_request, reply) => reply.redirect('ui/') }, everybody);
   addResource(routes, '/ui/', { GET: sendPage }, everybody);
   addResource(routes, '/charts', {
     GET: () => ({
@@ -26,6 +27,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
         type: type.name,
         version: type.version || null,
         hash: serializeChart(type).hash,
+        indexes: [...type.indexes.marks.keys()],
       })),
       files: types.files,
     }),

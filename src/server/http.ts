@@ -154,8 +154,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     done();
   });
   app.setErrorHandler((error, request, reply) => send(reply, toHttpError(error, request, reply)));
-  app.setNotFoundHandler(({ url, headers }, reply) => {
-    if (url === '/' && headers.accept?.includes('text/html')) return reply.redirect('ui/');
+  app.setNotFoundHandler(({ url }) => {
     const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
     throw new HttpError(404, ERROR.notSupported, text);
   });

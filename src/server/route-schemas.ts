@@ -49,6 +49,10 @@ export const PARAMETERS = {
   ],
   version: ['The version of the machine that has stored the actor', TEXT],
   olderThan: ['The actor has had its state value for so long, such as `2h`', TEXT],
+  retrying: [
+    'The actor is active, and retries an invocation that has failed',
+    { type: 'boolean', const: true },
+  ],
   'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
@@ -58,7 +62,7 @@ export const PARAMETERS = {
 } as const;
 
 type Parameter = keyof typeof PARAMETERS;
-const FILTERS = ['state', 'status', 'version', 'olderThan', 'where.NAME'] as const;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying', 'where.NAME'] as const;
 
 /** The query parameters that each route accepts. Any other parameter is rejected with 400. */
 export const QUERIES = {
@@ -223,8 +227,12 @@ export const OPERATIONS: Operations = {
       headers: READ,
       answer: {
         anyOf: [
-          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY, fields: OBJECT }), TEXT),
-          fields({ count: INDEX, groups: listOf(fields({ ...SUMMARY, count: INDEX })), index: INDEX }),
+          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY, fields: OBJECT }, { retrying: FLAG }), TEXT),
+          fields({
+            count: INDEX,
+            groups: listOf(fields({ ...SUMMARY, count: INDEX }, { retrying: FLAG })),
+            index: INDEX,
+          }),
         ],
       },
     },
@@ -272,12 +280,13 @@ export const OPERATIONS: Operations = {
       id: 'listCharts',
       summary: 'The charts of the types, and the modules that export them',
       answer: fields({
-        items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT })),
+        items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT, indexes: NAMES })),
         files: NAMES,
       }),
     },
   ],
   'GET /charts/:type': [{ id: 'getChart', summary: 'The states and transitions of a type', answer: OBJECT }],
+  'GET /': [{ id: 'openConsole', summary: 'Redirects to the console', status: 302 }],
   'GET /ui': [{ id: 'findConsole', summary: 'Redirects to the console', status: 302 }],
   'GET /ui/': [{ id: 'getConsole', summary: 'The console', media: 'text/html' }],
   'POST /batch': [

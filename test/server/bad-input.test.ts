@@ -76,7 +76,7 @@ describe('the HTTP interface under bad input', () => {
       const response = await fetch(`${server.url}${path}`, { method });
       return { status: response.status, body: await response.json(), allow: response.headers.get('allow') };
     };
-    for (const path of ['/', '/nothing', '/kvx', '/KV/a', '/__proto__']) {
+    for (const path of ['/nothing', '/kvx', '/KV/a', '/__proto__']) {
       expect(await ask(path)).toMatchObject({ status: 404, body: { code: 10, applied: false } });
     }
     expect(await ask('/kv/a', 'POST')).toMatchObject({ status: 405, allow: 'GET, PUT, DELETE, HEAD' });

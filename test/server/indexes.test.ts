@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { assign, createMachine, fromCallback } from 'xstate';
+import { assign, createMachine, fromCallback, fromPromise } from 'xstate';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { actorsCommand } from '../../src/cli/actors.ts';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
@@ -161,6 +161,36 @@ it('follows a migration without storing it, and runs no invocation twice', async
   await expect.poll(() => find('idle'), PATIENT).toMatchObject([{ id: 'a', version: '1' }]);
   await expect.poll(() => find('account'), PATIENT).toHaveLength(1);
   await expect.poll(() => starts, PATIENT).toHaveLength(2);
+});
+
+it('lists and counts the actors that retry an invocation, until it ends', async () => {
+  const down = new Set(['b']);
+  const call = fromPromise(async ({ input }) =>
+    down.has(input as string) ? Promise.reject(new Error('503')) : new Promise(() => {}),
+  );
+  const job = createMachine(
+    {
+      context: ({ input }) => ({ ...(input as object), failures: 1 }),
+      meta: { sources: { call: { retries: 100 } } },
+      initial: 'calling',
+      states: {
+        calling: { invoke: { src: 'call', input: ({ context }) => context.id }, on: { STOP: 'idle' } },
+        idle: {},
+      },
+    },
+    { actors: { call } },
+  );
+  const { client, ask } = await ownNodes({ job });
+  for (const id of ['a', 'b']) await client.actor('job', id).create();
+  const listRetrying = async () => idsOf((await ask('GET', '/actors/job?retrying=true')).body);
+  await expect.poll(listRetrying, PATIENT).toEqual(['b']);
+  const { groups } = await client.actors('job').count();
+  expect(groups.map(({ count, retrying }) => `${count} ${retrying}`).sort()).toEqual([
+    '1 true',
+    '1 undefined',
+  ]);
+  await client.actor('job', 'b').send({ type: 'STOP' });
+  expect(await listRetrying()).toEqual([]);
 });
 
 it('lets a function that fails harm only its actor', async () => {

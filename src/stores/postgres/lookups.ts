@@ -19,8 +19,8 @@ export type Select = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>
 
 /** Selects the groups of the actor type `$1`. Decode each with `decodeGroup`. */
 export const SELECT_GROUPS = `
-  select summary, value, status, version, stamp, sum(count) as count from $schema.summaries
-  where type = $1 group by summary, value, status, version, stamp having sum(count) > 0 order by summary`;
+  select summary, value, status, version, stamp, is_retrying as "isRetrying", sum(count) as count from $schema.summaries
+  where type = $1 group by summary, value, status, version, stamp, is_retrying having sum(count) > 0 order by summary`;
 
 /** The beginning of `details`, as far as `readFields` needs it. */
 export const FIELDS_COLUMN = `left(details, strpos(details, '${FIELDS_END}') + ${FIELDS_END.length - 1})`;

@@ -232,7 +232,16 @@ export class Writes {
         rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
       }
     }
-    for (const { type, summary, count, value, status, version, stamp = '' } of this.#counts.values())
+    for (const {
+      type,
+      summary,
+      count,
+      value,
+      status,
+      version,
+      stamp = '',
+      isRetrying = false,
+    } of this.#counts.values())
       if (count !== 0)
         counts.push(
           type,
@@ -243,6 +252,7 @@ export class Writes {
           toText(status),
           toText(version),
           toText(stamp),
+          isRetrying,
         );
     const messages = [this.#sent, this.#taken, this.#kept, this.#discarded];
     return [

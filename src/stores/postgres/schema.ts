@@ -128,8 +128,7 @@ create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
 create index on actor_rows (partition) where needs_recovery;
 
--- The number of actors with a type, a state value, a status, a version and a stamp of indexed fields. Each worker
--- counts in a shard of its own.
+-- The number of actors with a type and an ActorSummary. Each worker counts in a shard of its own.
 create table summaries (
   type text collate "C",
   summary text collate "C",
@@ -139,6 +138,7 @@ create table summaries (
   status text not null,
   version text not null,
   stamp text not null,
+  is_retrying boolean not null,
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
 
@@ -392,8 +392,8 @@ begin
   end if;
   if counts is not null then
     fields := ${split('counts')};
-    insert into summaries (type, summary, shard, count, value, status, version, stamp)
-    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?, ?')}
+    insert into summaries (type, summary, shard, count, value, status, version, stamp, is_retrying)
+    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?, ?, ?::boolean')}
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
   end if;
   if old_entries is not null then

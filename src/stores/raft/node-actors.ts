@@ -107,7 +107,7 @@ export class NodeActors {
     after: string | null,
     limit: number,
   ): readonly { readonly id: string; readonly position: string }[] {
-    const { state, status, version, beforeMs, where = [] } = filter;
+    const { state, status, version, retrying, beforeMs, where = [] } = filter;
     const prefix = nameOf(type.name, '');
     const groups = () => this.#groups(type.name, filter);
     const byId = (id: string) => ({ id, position: id });
@@ -118,7 +118,7 @@ export class NodeActors {
     }
     if (beforeMs !== undefined)
       return this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
-    const isFiltered = (state ?? status ?? version) !== undefined;
+    const isFiltered = (state ?? status ?? version ?? retrying) !== undefined;
     return this.#tables.ids(prefix, isFiltered ? groups() : null, after, limit).map(byId);
   }
 

@@ -156,8 +156,12 @@ function Heading({ type, id, actor }: HeadingProps) {
         {actor === null ? <span class="quiet">does not exist</span> : null}
         {actor ? (
           <>
-            <Status status={actor.status} />
+            <Status
+              status={actor.status}
+              isRetrying={actor.status === 'active' && actor.invocations.some(({ error }) => error !== null)}
+            />
             <span class="quiet" data-now={statesText(actor.value)}>
+              {statesText(actor.value) === '' ? '' : 'in '}
               <b>{statesText(actor.value)}</b> {actor.since === null ? '' : `for ${ageText(actor.since)}`}
               {actor.version === null ? '' : ` · version ${actor.version}`}
             </span>

@@ -1,10 +1,17 @@
+import type { IndexedFields } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { OpenInvocation, PendingTimer } from '../../client/snapshots.ts';
 import type { StateValue } from '../../trace/format.ts';
 
 /** The answers of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
 
-export type Chart = { readonly type: string; readonly version: string | null; readonly hash: string };
+export type Chart = {
+  readonly type: string;
+  readonly version: string | null;
+  readonly hash: string;
+  /** The names of its `meta.indexes`. */
+  readonly indexes: readonly string[];
+};
 export type Charts = { readonly items: readonly Chart[]; readonly files: readonly string[] };
 
 export type Summary = {
@@ -13,7 +20,12 @@ export type Summary = {
   readonly version: string | null;
   readonly since: number | null;
 };
-export type Group = Summary & { readonly count: number };
+export type Group = Summary & { readonly count: number; readonly retrying?: true };
+export type Listed = Summary & {
+  readonly id: string;
+  readonly fields: IndexedFields;
+  readonly retrying?: true;
+};
 export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
 
 export type Step = {

@@ -5,22 +5,32 @@ import type { Group } from './answers.ts';
 export type Count = {
   total: number;
   failed: number;
+  /** The active actors that retry an invocation. */
+  retrying: number;
   paused: number;
   done: number;
   /** When the active actor that has waited longest got its state; null without one. */
   oldestMs: number | null;
 };
 
-export const NO_ACTORS: Readonly<Count> = { total: 0, failed: 0, paused: 0, done: 0, oldestMs: null };
+export const NO_ACTORS: Readonly<Count> = {
+  total: 0,
+  failed: 0,
+  retrying: 0,
+  paused: 0,
+  done: 0,
+  oldestMs: null,
+};
 
 /** The counts by the path of each state. The empty path has all actors. */
 export function countsOf(groups: readonly Group[]): ReadonlyMap<string, Count> {
   const counts = new Map<string, Count>();
-  for (const { value, status, count, since } of groups) {
+  for (const { value, status, count, since, retrying } of groups) {
     for (const id of activeIds('', value ?? {})) {
       const sum = counts.get(id.slice(1)) ?? { ...NO_ACTORS };
       counts.set(id.slice(1), sum);
       sum.total += count;
+      if (retrying) sum.retrying += count;
       if (status === 'error') sum.failed += count;
       else if (status === 'paused') sum.paused += count;
       else if (status !== 'active') sum.done += count;

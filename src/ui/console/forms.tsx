@@ -12,12 +12,13 @@ type FormProps = {
   readonly label: string;
   readonly verb: string;
   readonly text: string;
+  readonly placeholder?: string;
   readonly setText: (text: string) => void;
   readonly submit: (value: unknown) => Promise<unknown>;
   readonly children?: ComponentChildren;
 };
 
-export function JsonForm({ label, verb, text, setText, submit, children }: FormProps) {
+export function JsonForm({ label, verb, text, placeholder, setText, submit, children }: FormProps) {
   const action = useAction();
   const parsed = () => {
     try {
@@ -37,6 +38,7 @@ export function JsonForm({ label, verb, text, setText, submit, children }: FormP
       {children}
       <textarea
         aria-label={label}
+        placeholder={placeholder}
         spellcheck={false}
         rows={Math.min(
           16,
@@ -46,7 +48,7 @@ export function JsonForm({ label, verb, text, setText, submit, children }: FormP
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
       <Problem text={action.problem} />
-      <button type="submit" class="main" disabled={action.isBusy}>
+      <button type="submit" class="main" disabled={action.isBusy || text.trim() === ''}>
         {verb}
       </button>
     </form>
@@ -60,7 +62,8 @@ type SendProps = {
 };
 
 export function Send({ path, takes, steps }: SendProps) {
-  const [typed, setText] = useState<string | null>(null);
+  // The form begins empty, so that one click cannot send an event that the user has not chosen.
+  const [text, setText] = useState('');
   // The latest event of a type shows which fields it needs.
   const example = (type: string) =>
     JSON.stringify(steps.findLast(({ event }) => event.type === type)?.event ?? { type });
@@ -69,7 +72,8 @@ export function Send({ path, takes, steps }: SendProps) {
       <JsonForm
         label="event"
         verb="Send"
-        text={typed ?? example(takes[0] ?? '')}
+        text={text}
+        placeholder='Choose an event, or write {"type": …}'
         setText={setText}
         submit={(event) => change('POST', path, event)}
       >

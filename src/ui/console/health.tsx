@@ -133,7 +133,7 @@ function MemberCard(member: MemberHealth & { readonly isSelf: boolean }) {
   const snapshot = catchUp?.snapshot;
   const rate = catchUp === null ? '' : `, receives ${formatBytes(catchUp.receivedBytesPerSecond)}/s`;
   return (
-    <Card name={id} isSelf={isSelf} tag={isReachable ? [role, role === 'leader' ? 'refusal' : 'soft'] : DOWN}>
+    <Card name={id} isSelf={isSelf} tag={isReachable ? [role, role === 'leader' ? 'accent' : 'soft'] : DOWN}>
       <Fact name="Lag" isBad={catchUp?.isTooSlow}>
         {lagEntries === null ? null : counted(lagEntries, 'entry', 'entries') + rate}
       </Fact>

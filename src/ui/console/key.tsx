@@ -30,7 +30,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
           <a href="#/keys">Keys</a> <i>/</i> <bdi>{name}</bdi>
         </h1>
         {register ? (
-          <span class="tag" style={tint(register.versions.length > 1 ? 'refusal' : 'soft')} data-now>
+          <span class="tag" style={tint(register.versions.length > 1 ? 'forward' : 'soft')} data-now>
             {register.state}
           </span>
         ) : null}

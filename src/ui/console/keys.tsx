@@ -74,7 +74,7 @@ function Row({ item: { key, value = null, values = [value] } }: { readonly item:
       </td>
       <td>
         {values.length > 1 ? (
-          <span class="tag" style={tint('refusal')}>
+          <span class="tag" style={tint('forward')}>
             {counted(values.length, 'sibling')}
           </span>
         ) : (

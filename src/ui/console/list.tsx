@@ -1,38 +1,42 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { durationOf } from '../../util/duration.ts';
 import { counted } from '../../util/format.ts';
-import type { Page, Summary } from './answers.ts';
+import type { Chart, Listed, Page } from './answers.ts';
 import { change, useAction, useAnswer } from './api.ts';
 import { ageText, spanText } from './clock.ts';
-import { Pages, Problem, Sheet, Status, statesText } from './parts.tsx';
+import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
 import { actorLink, type Filter, listLink, listPath } from './places.ts';
 
 const PAGE_SIZE = 20;
-const STATUSES = { '': 'any status', active: 'active', error: 'failed', paused: 'paused', done: 'done' };
+const STATUSES = [['', 'any status'], ...STATUS_TEXTS];
 
-type ListProps = { readonly type: string; readonly filter: Filter };
+type ListProps = { readonly chart: Chart; readonly filter: Filter };
 
 /** One page of the actors that match a filter. */
-export function List({ type, filter }: ListProps) {
+export function List({ chart, filter }: ListProps) {
+  const { type, indexes } = chart;
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
-  const { value: page, error } = useAnswer<Page<Summary & { id: string }, string>>(path);
+  const { value: page, error } = useAnswer<Page<Listed, string>>(path);
   const action = useAction();
   const end = useRef<HTMLDivElement>(null);
   // On a narrow screen, the list is below the chart.
   useEffect(() => {
     if (page !== undefined && innerWidth < 900) end.current?.parentElement?.scrollIntoView();
   }, [page === undefined]);
-  const { state, status = '', olderThan } = filter;
-  const hasVersions = page?.items.some(({ version }) => version !== null);
+  const { state, status = '', olderThan, retrying } = filter;
   const without = (name: keyof Filter, text: string) => (
-    <a class="tag" href={listLink(type, { ...filter, [name]: '' })} title="Remove this filter">
+    <a key={name} class="tag" href={listLink(type, { ...filter, [name]: '' })} title="Remove this filter">
       {text} ✕
     </a>
   );
   const tools = (
     <>
       {state === undefined ? null : without('state', state)}
+      {indexes
+        .filter((name) => `where.${name}` in filter)
+        .map((name) => without(`where.${name}`, `${name} = ${filter[`where.${name}`]}`))}
+      {retrying === undefined ? null : without('retrying', 'retrying')}
       {olderThan === undefined
         ? null
         : without('olderThan', `longer than ${spanText(durationOf(olderThan) ?? 0)}`)}
@@ -43,7 +47,7 @@ export function List({ type, filter }: ListProps) {
           location.assign(listLink(type, { ...filter, status: currentTarget.value }))
         }
       >
-        {Object.entries(STATUSES).map(([value, text]) => (
+        {STATUSES.map(([value, text]) => (
           <option key={value} value={value}>
             {text}
           </option>
@@ -70,38 +74,70 @@ export function List({ type, filter }: ListProps) {
         </p>
       )}
       {page?.items.length ? (
-        <table>
-          <thead>
-            <tr>
-              <th>id</th>
-              <th>state</th>
-              <th>status</th>
-              {hasVersions ? <th>version</th> : null}
-              <th class="number">for</th>
-            </tr>
-          </thead>
-          <tbody>
-            {page.items.map(({ id, value, status, version, since }) => (
-              <tr key={id}>
-                <td>
-                  <a href={actorLink(type, id)}>{id}</a>
-                </td>
-                <td>{statesText(value)}</td>
-                <td>
-                  <Status status={status} />
-                </td>
-                {hasVersions ? <td>{version}</td> : null}
-                <td class="number quiet">{ageText(since)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+        <Rows chart={chart} filter={filter} items={page.items} />
       ) : (
         <p class="empty">{page !== undefined ? 'No actor matches.' : error ? '' : 'Loading …'}</p>
       )}
       <Pages afters={afters} next={page?.next} setAfters={setAfters} />
       <div ref={end} />
     </Sheet>
+  );
+}
+
+/** The actors of a page. A click on the value of an indexed field adds it to the filter. */
+function Rows({
+  chart: { type, indexes },
+  filter,
+  items,
+}: ListProps & { readonly items: readonly Listed[] }) {
+  const hasVersions = items.some(({ version }) => version !== null);
+  const formatField = (name: string, { fields }: Listed) => {
+    const text = Object.hasOwn(fields, name) ? String(fields[name]) : '';
+    return (
+      <td key={name} class="indexed">
+        <a
+          href={listLink(type, { ...filter, [`where.${name}`]: text })}
+          title={`Only ${name} = ${text}`}
+          hidden={text === ''}
+        >
+          {text}
+        </a>
+      </td>
+    );
+  };
+  return (
+    <div class="rows">
+      <table>
+        <thead>
+          <tr>
+            <th>id</th>
+            {indexes.map((name) => (
+              <th key={name}>{name}</th>
+            ))}
+            <th>state</th>
+            <th>status</th>
+            {hasVersions ? <th>version</th> : null}
+            <th class="number">for</th>
+          </tr>
+        </thead>
+        <tbody>
+          {items.map((actor) => (
+            <tr key={actor.id}>
+              <td>
+                <a href={actorLink(type, actor.id)}>{actor.id}</a>
+              </td>
+              {indexes.map((name) => formatField(name, actor))}
+              <td>{statesText(actor.value)}</td>
+              <td>
+                <Status status={actor.status} isRetrying={actor.retrying === true} />
+              </td>
+              {hasVersions ? <td>{actor.version}</td> : null}
+              <td class="number quiet">{ageText(actor.since)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
   );
 }
 

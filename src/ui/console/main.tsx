@@ -1,4 +1,4 @@
-import { render } from 'preact';
+import { Fragment, render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted, formatNumber } from '../../util/format.ts';
 import { drawDefinition } from '../inspect/page/draw.ts';
@@ -11,7 +11,7 @@ import { KeyScreen } from './key.tsx';
 import { KeysScreen } from './keys.tsx';
 import { List } from './list.tsx';
 import { Problem } from './parts.tsx';
-import { listLink, type Place, placeOf } from './places.ts';
+import { listLink, type Place, placeOf, RETRYING } from './places.ts';
 import { type Sum, Type } from './type.tsx';
 
 /** The console: the page at `/ui/` of every node and worker. */
@@ -133,13 +133,13 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
       return <ActorScreen key={location.hash} chart={chart} id={place.id} files={files} />;
     return (
       <Type key={chart.type} chart={chart} longMs={longMs} filter={place.filter}>
-        <List key={location.hash} type={place.type} filter={place.filter} />
+        <List key={location.hash} chart={chart} filter={place.filter} />
       </Type>
     );
   }
   return (
     <>
-      <Headline sums={items.flatMap(({ type }) => sums.get(type) ?? [])} />
+      <Headline sums={items.flatMap(({ type }) => sums.get(type) ?? [])} types={items.length} />
       {items.map((chart) => (
         <Type key={chart.type} chart={chart} longMs={longMs} onCounted={onCounted} />
       ))}
@@ -149,6 +149,9 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
         </span>
         <span>
           <span class="count failed">✕</span> failed
+        </span>
+        <span>
+          <span class="count retrying">↻</span> retry a failed invocation
         </span>
         <label>
           <span class="count late">◷</span> the longest wait, if it exceeds{' '}
@@ -172,19 +175,29 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
 }
 
 /** All types in one sentence, so that no failure is hidden below the first screen. */
-function Headline({ sums }: { readonly sums: readonly Sum[] }) {
-  const total = sums.reduce((all, sum) => all + sum.total, 0);
-  const failing = sums.filter(({ failed }) => failed > 0);
-  const failed = failing.reduce((all, sum) => all + sum.failed, 0);
-  const verdict =
-    total === 0 ? '' : failed === 0 ? '; none has failed' : `; ${counted(failed, 'has', 'have')} failed`;
+function Headline({ sums, types }: { readonly sums: readonly Sum[]; readonly types: number }) {
+  const add = (name: 'total' | 'failed' | 'retrying') => sums.reduce((all, sum) => all + sum[name], 0);
+  const troubles = [
+    add('failed') === 0 ? [] : `${counted(add('failed'), 'has', 'have')} failed`,
+    add('retrying') === 0 ? [] : `${counted(add('retrying'), 'is', 'are')} retrying`,
+  ].flat();
+  const verdict = add('total') === 0 ? '' : `; ${troubles.join(', ') || 'none has failed or is retrying'}`;
   return (
     <div class="row heading">
-      <h1>{sums.length === 0 ? 'Counting …' : `${counted(total, 'actor')}${verdict}.`}</h1>
-      {failing.map(({ type, failed }) => (
-        <a key={type} class="count failed" href={listLink(type, { status: 'error' })}>
-          {type} ✕ {formatNumber(failed)}
-        </a>
+      <h1>{sums.length < types ? 'Counting …' : `${counted(add('total'), 'actor')}${verdict}.`}</h1>
+      {sums.map(({ type, failed, retrying }) => (
+        <Fragment key={type}>
+          {failed === 0 ? null : (
+            <a class="count failed" href={listLink(type, { status: 'error' })}>
+              {type} ✕ {formatNumber(failed)}
+            </a>
+          )}
+          {retrying === 0 ? null : (
+            <a class="count retrying" href={listLink(type, RETRYING)}>
+              {type} ↻ {formatNumber(retrying)}
+            </a>
+          )}
+        </Fragment>
       ))}
     </div>
   );

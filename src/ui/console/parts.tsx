@@ -63,10 +63,21 @@ export function Pages({ afters, next, setAfters }: PagesProps) {
 
 const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 'paused' }));
 
-export function Status({ status }: { readonly status: string }) {
+/** The console's words for the statuses. Many machines have a state "active", so the status has another word. */
+export const STATUS_TEXTS: ReadonlyMap<string, string> = new Map(
+  Object.entries({ active: 'running', error: 'failed', paused: 'paused', done: 'done' }),
+);
+
+export function Status({ status, isRetrying }: { readonly status: string; readonly isRetrying: boolean }) {
+  if (isRetrying)
+    return (
+      <span class="tag retrying" data-status={status}>
+        retrying
+      </span>
+    );
   return (
     <span class="tag" style={tint(COLOURS.get(status) ?? 'soft')} data-status={status}>
-      {status === 'error' ? 'failed' : status}
+      {STATUS_TEXTS.get(status) ?? status}
     </span>
   );
 }

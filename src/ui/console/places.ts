@@ -1,7 +1,15 @@
 /** The screens of the console, and their addresses after `#`. */
 
 /** As the parameters of a list. */
-export type Filter = { readonly state?: string; readonly status?: string; readonly olderThan?: string };
+export type Filter = {
+  readonly state?: string;
+  readonly status?: string;
+  readonly olderThan?: string;
+  readonly retrying?: string;
+  readonly [where: `where.${string}`]: string;
+};
+
+export const RETRYING = { retrying: 'true' } as const;
 
 export type Place =
   | { readonly screen: 'types' | 'cluster' | 'keys' }
@@ -17,7 +25,9 @@ export function placeOf(hash: string): Place {
   const [, type, id, query] = /^#\/actors\/([^/?]+)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(hash) ?? [];
   if (type === undefined) return { screen: 'types' };
   if (id) return { screen: 'actor', type: decoded(type), id: decoded(id) };
-  const given = [...new URLSearchParams(query)].filter(([name]) => /^(state|status|olderThan)$/.test(name));
+  const given = [...new URLSearchParams(query)].filter(([name]) =>
+    /^(state|status|olderThan|retrying|where\.[\w-]+)$/.test(name),
+  );
   return { screen: 'list', type: decoded(type), filter: Object.fromEntries(given) };
 }
 

@@ -9,7 +9,7 @@ import { useAnswer } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
 import { type Count, countsOf, NO_ACTORS } from './counts.ts';
 import { type Drawn, Problem, useDrawing } from './parts.tsx';
-import { actorLink, type Filter, listLink, listPath } from './places.ts';
+import { actorLink, type Filter, listLink, listPath, RETRYING } from './places.ts';
 
 /** The count of a whole type. */
 export type Sum = Count & { readonly type: string };
@@ -50,21 +50,20 @@ export function Type(props: TypeProps) {
         </h2>
         {version === null ? null : <span class="quiet">version {version}</span>}
         <span class="total">{value === undefined ? '' : counted(all.total, 'actor')}</span>
-        {tag(all.total - all.failed - all.paused - all.done, 'active', 'active', 'good')}
+        {all.failed + all.retrying + all.paused + all.done === 0 ? null : <span class="quiet">of which</span>}
         {tag(all.failed, 'failed', 'error', 'lost')}
+        {all.retrying === 0 ? null : (
+          <a class="tag retrying" href={listLink(type, RETRYING)}>
+            {formatNumber(all.retrying)} retrying
+          </a>
+        )}
         {tag(all.paused, 'paused', 'paused', 'paused')}
         {tag(all.done, 'done', 'done', 'soft')}
         <span class="grow" />
-        <form
-          class="row"
-          onSubmit={(event) => {
-            event.preventDefault();
-            location.hash = actorLink(type, String(new FormData(event.currentTarget).get('id')));
-          }}
-        >
-          <input name="id" required placeholder="Open an id…" aria-label={`the id of an actor of ${type}`} />
+        <div class="row tools">
+          <Search {...props} />
           <Zoom zoom={zoom} setZoom={setZoom} />
-        </form>
+        </div>
       </header>
       <Problem text={(error?.status === 0 ? undefined : error?.message) ?? problem} />
       <div class="split">
@@ -76,6 +75,44 @@ export function Type(props: TypeProps) {
         {props.children ?? (value && <States {...props} counts={counts} model={drawn?.model} />)}
       </div>
     </section>
+  );
+}
+
+/** Opens an actor by its id, or lists the actors that have a value in an indexed field. */
+function Search({ chart: { type, indexes }, filter = {} }: Pick<TypeProps, 'chart' | 'filter'>) {
+  // An index may have the name "id", so the empty text stands for the id.
+  const [chosen, choose] = useState(indexes.find((name) => `where.${name}` in filter) ?? '');
+  const field = indexes.includes(chosen) ? chosen : '';
+  return (
+    <form
+      class="row search"
+      onSubmit={(event) => {
+        event.preventDefault();
+        const text = String(new FormData(event.currentTarget).get('text'));
+        location.hash = field === '' ? actorLink(type, text) : listLink(type, { [`where.${field}`]: text });
+      }}
+    >
+      {indexes.length === 0 ? null : (
+        <select
+          aria-label="search by"
+          value={field}
+          onChange={({ currentTarget }) => choose(currentTarget.value)}
+        >
+          {['', ...indexes].map((name) => (
+            <option key={name} value={name}>
+              {name || 'id'}
+            </option>
+          ))}
+        </select>
+      )}
+      <input
+        name="text"
+        type="search"
+        required
+        placeholder={field === '' ? 'Open an id…' : 'Find a value…'}
+        aria-label={`the ${field || 'id'} of an actor of ${type}`}
+      />
+    </form>
   );
 }
 
@@ -99,7 +136,7 @@ function CountedChart(props: Counted & { readonly drawn: Drawn; readonly zoom: n
       const { total, failed } = (path !== undefined && counts.get(path)) || NO_ACTORS;
       group.classList.toggle('filled', total > 0);
       group.classList.toggle('failing', failed > 0);
-      group.classList.toggle('active', path !== undefined && path === filter?.state);
+      group.classList.toggle('chosen', path !== undefined && path === filter?.state);
     }
   });
   return (
@@ -144,14 +181,14 @@ function edgesOf(svg: string): ReadonlyMap<string, { readonly [property: string]
   );
 }
 
-/** Links to the failed actors of a state, and to those that have waited long. */
+/** Links to the actors of a state that have failed, that retry, or that have waited long. */
 function Marks({
   chart: { type },
   longMs,
   path,
   count,
 }: TypeProps & { readonly path: string; readonly count: Count }) {
-  const { failed, oldestMs } = count;
+  const { failed, retrying, oldestMs } = count;
   return (
     <>
       {oldestMs === null || nowMs() - oldestMs < longMs ? null : (
@@ -161,6 +198,15 @@ function Marks({
           title={`Actors have waited here for more than ${spanText(longMs)}, the oldest for ${ageText(oldestMs)}`}
         >
           ◷ {ageText(oldestMs)}
+        </a>
+      )}
+      {retrying === 0 ? null : (
+        <a
+          class="count retrying"
+          href={listLink(type, { state: path, ...RETRYING })}
+          title={`${counted(retrying, 'actor retries', 'actors retry')} a failed invocation here`}
+        >
+          ↻ {formatNumber(retrying)}
         </a>
       )}
       {failed === 0 ? null : (

@@ -92,11 +92,11 @@ it('finds the innermost changes of a context', () => {
 it('counts an actor in all its states, and only an active one as waiting', () => {
   const group = { version: null, status: 'active', since: 9 };
   const counts = countsOf([
-    { ...group, value: { a: { x: 'on', y: 'off' } }, count: 2 },
+    { ...group, value: { a: { x: 'on', y: 'off' } }, count: 2, retrying: true },
     { ...group, value: { a: { x: 'on', y: 'on' } }, count: 3, status: 'error', since: 1 },
     { ...group, value: 'end', count: 7, status: 'done', since: 2 },
   ]);
-  expect(counts.get('')).toEqual({ total: 12, failed: 3, paused: 0, done: 7, oldestMs: 9 });
+  expect(counts.get('')).toEqual({ total: 12, failed: 3, retrying: 2, paused: 0, done: 7, oldestMs: 9 });
   expect(['a', 'a.x.on', 'a.y.on'].map((path) => counts.get(path)?.total)).toEqual([5, 5, 3]);
 });
 

@@ -91,14 +91,14 @@ describe.skipIf(executable === null)('the console', () => {
 
   it('lists the actors of a state, page by page', async () => {
     await page.click('[data-state="parcel.new"]');
-    await shows('tbody a', 'p-10|p-11');
+    await shows('tbody td:first-child a', 'p-10|p-11');
     await press('Next');
-    await shows('tbody a', 'p-30|p-31|p-32|p-33|p-34|p-35');
+    await shows('tbody td:first-child a', 'p-30|p-31|p-32|p-33|p-34|p-35');
   });
 
   it('shows the data of a failed actor as text, and a reader cannot repair it', async () => {
     await page.click('[data-marks="labelling"] .failed');
-    await page.getByRole('link', { name: HOSTILE }).click();
+    await page.getByRole('link', { name: HOSTILE }).first().click();
     await shows('.problem', '<img src=x onerror=alert(1)> a planted bug');
     await shows('.problem', 'its promise label:');
     await shows('[data-field="notes"]', '<img src=x');
@@ -121,6 +121,7 @@ describe.skipIf(executable === null)('the console', () => {
     await page.waitForSelector('.active[data-state="parcel.underway"]');
     await press('Pause');
     await press('Resume');
+    expect(await page.getByLabel('event').inputValue()).toBe('');
     await page.getByLabel('event').fill('{"type": "BOOK"}');
     await press('Send');
     await shows('.form .problem', 'not BOOK');
@@ -172,6 +173,27 @@ describe.skipIf(executable === null)('the console', () => {
     await press('Replace');
     await shows('[data-field="notes"]', '$Set');
     expect((await node.pause('parcel', 'p-12')).context.notes).toEqual([new Set([1]), ...context.notes]);
+  });
+
+  it('finds actors by an indexed field, and shows those that retry', async () => {
+    world.isDown = true;
+    await node.send('parcel', 'p-20', { type: 'NOTE', text: 'fragile & 100%' });
+    await node.send('parcel', 'p-20', { type: 'BOOK' });
+    await page.goto(`${home}/#/`);
+    await shows('h1', 'actors; 1 is retrying.');
+    await page.click('[data-marks="labelling"] .retrying');
+    await expect
+      .poll(() => page.locator('tbody tr').allInnerTexts(), PATIENT)
+      .toEqual([expect.stringMatching(/^p-20\s+fragile & 100%\s+labelling\s+retrying/)]);
+    world.isDown = false;
+    await page.getByLabel('search by').selectOption('note');
+    await page.getByRole('searchbox').fill('fragile & 100%');
+    await page.keyboard.press('Enter');
+    await shows('.actors header', 'note = fragile & 100%');
+    await expect
+      .poll(() => page.locator('tbody td:first-child').allInnerTexts(), PATIENT)
+      .toEqual([expect.stringContaining('p-20')]);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
   });
 
   it('has the health of the cluster, and the live view below it', async () => {

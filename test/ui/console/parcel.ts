@@ -1,8 +1,9 @@
 import { assign, createMachine, fromCallback, fromPromise, sendParent, setup } from 'xstate';
+import type { DurableMeta } from '../../../src/actors/actor-types.ts';
 
 /** A machine with a promise, a callback, timers and a child, and with a bug that a test can switch on. */
 export function parcelFixture() {
-  const world = { isBroken: false, calls: 0 };
+  const world = { isBroken: false, isDown: false, calls: 0 };
   const courier = setup({
     actors: { radio: fromCallback(({ sendBack }) => sendBack({ type: 'READY' })) },
   }).createMachine({
@@ -15,11 +16,18 @@ export function parcelFixture() {
       back: {},
     },
   });
-  const label = fromPromise(async () => new Date(++world.calls));
+  const label = fromPromise(async () => {
+    if (world.isDown) throw new Error('503 from the printer');
+    return new Date(++world.calls);
+  });
   const parcel = createMachine(
     {
       id: 'parcel',
-      meta: { secret: 'hunter2' },
+      meta: {
+        secret: 'hunter2',
+        indexes: { note: ({ context }) => context.notes[0]?.toString() },
+        sources: { label: { retries: 100, retryIf: () => world.isDown } },
+      } satisfies DurableMeta & { secret: string },
       context: { notes: [] as string[], code: '', password: 'hunter2' },
       initial: 'new',
       on: { NOTE: { actions: assign({ notes: ({ context, event }) => [...context.notes, event.text] }) } },
