@@ -216,7 +216,7 @@ it('lists and counts what a read of each actor shows, after random operations', 
     const stored = new Map((await client.actors('light')).map(({ id, version }) => [id, version]));
     return all
       .filter(({ index }) => index !== undefined)
-      .map((one) => ({ ...one, version: stored.get(one.id) }));
+      .map((one) => ({ ...one, version: stored.get(one.id), fields: {} }));
   };
   const property = fc.asyncProperty(operations, fc.array(filters, { minLength: 6 }), async (some, asked) => {
     await Promise.all(
