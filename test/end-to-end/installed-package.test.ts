@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -17,6 +18,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestCon
 import { findBrowser, NO_BROWSER, startBrowser } from '../support/browser.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { hasPostgres } from '../support/postgres.ts';
+import { billUnderKills } from './billing.ts';
 import { develop, loseNothing, share } from './new-app.ts';
 import { TYPED_APPLICATION } from './typed-application.ts';
 
@@ -277,6 +279,17 @@ describe('the package, installed into an empty project,', () => {
     expect(actorum('lab', 'skew-loss', '--out', 'lab.html')).toContain('lab.html');
     expect(actorum('node', '--data-dir', 'data')).toBe('');
   });
+
+  it.runIf(SOAK && hasPostgres).for(['raft', 'postgres'] as const)(
+    'has a billing example that bills each month and applies each payment once, under kills on %s',
+    async (store, { skip }) => {
+      skip(isOffline, UNREACHABLE);
+      const project = join(folder, `billing-${store}`);
+      cpSync(join(own, 'examples/billing'), project, { recursive: true });
+      link(project, ['hono', '@hono/node-server', 'cron-parser', 'zod']);
+      await billUnderKills(project, store);
+    },
+  );
 
   describe('writes an application that', { timeout: 600_000 }, () => {
     const app = join(folder, 'app');

@@ -7,7 +7,7 @@ const MACHINE_TIMERS = /^(?:delay|timeout) /;
 /** The node is idle when its housekeeping has run for this long without a commit. It polls at least so often. */
 const IDLE_MS = 1000;
 /** More turns without a call of the test mean that the actors are in a loop. */
-const MAX_TURNS = 50_000;
+const MAX_TURNS = 20_000;
 
 /**
  * The time of a test node. The clock moves only in `moveTowards`, so calls and restarts take no time.

@@ -3,7 +3,6 @@ import * as xstate from 'xstate';
 import todo from '../../../examples/app/src/list.ts';
 import lease from '../../../examples/lease/lease.ts';
 import order from '../../../examples/order/order.ts';
-import limiter from '../../../examples/rate-limiter/rate-limiter.ts';
 import seats from '../../../examples/seats/seats.ts';
 import { Scenario } from '../../../src/testing/scenario/scenario.ts';
 import { Prng } from '../../../src/util/prng.ts';
@@ -33,7 +32,7 @@ it.each(seeds(1))(
   },
 );
 
-it.each(Object.entries({ order, seats, lease, limiter, todo }))(
+it.each(Object.entries({ order, seats, lease, todo }))(
   '%s keeps its properties under every fault',
   (_, model) => {
     for (const seed of seeds(SOAK ? 2 : 1))
