@@ -15,6 +15,15 @@ export type ActorRow = {
   readonly needsRecovery: boolean;
 };
 
+/** A range of the old text, or literal text. */
+export type DeltaPiece = readonly [from: number, to: number] | string;
+
+/** Builds a text from an earlier one, and has the checksum of the result. See `src/protocol/delta.ts`. */
+export type TextDelta = readonly [checksum: number, pieces: readonly DeltaPiece[]];
+
+/** How the texts of a row follow from those of the row before. Null stands for a text without a short delta. */
+export type RowDelta = { readonly view: TextDelta | null; readonly details: TextDelta | null };
+
 /** What lists select actors by. `value` is the canonical JSON of the state value; `version` is empty without one. */
 export type ActorSummary = {
   readonly value: string;
@@ -96,6 +105,8 @@ export type ActorChange = {
   readonly timeMs: number;
   /** Null deletes the actor. Left out if it stays as it is. */
   readonly row?: ActorRow | null;
+  /** How `row` differs from the actor's previous row. A store may keep a delta in place of its text. */
+  readonly delta?: RowDelta;
   /** The events that the step has emitted, as a JSON list. If a row comes without it, no step ran, and the actor keeps its index. */
   readonly emitted?: string;
   /** For the history: the `cause` of a `StoredStep`, and how many steps to keep. Present with `emitted`. */

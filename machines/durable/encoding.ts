@@ -4,7 +4,7 @@ import {
   encodeIdempotencyKey,
   type Outcome,
 } from '../operations.ts';
-import type { ActorChange, ActorRow, StoredStep } from './changes.ts';
+import type { ActorChange, ActorRow, StoredStep, TextDelta } from './changes.ts';
 
 /**
  * The compact forms in which the Raft log, snapshots and backups hold rows, steps and changes. All other code uses the
@@ -21,9 +21,11 @@ export type EncodedRow = readonly [
 export type EncodedStep = readonly [cause: string, view: string, emitted: string];
 
 /** An `ActorChange` as a log entry. Only the leader of the entry's term appends it, and no node forwards it. */
-export type CommitOperation = Omit<ActorChange, 'row' | 'step' | 'request'> & {
+export type CommitOperation = Omit<ActorChange, 'row' | 'delta' | 'step' | 'request'> & {
   readonly type: 'commit';
+  /** Each text that has a delta is empty. */
   readonly row?: EncodedRow | null;
+  readonly delta?: readonly [view: TextDelta | null, details: TextDelta | null];
   readonly step?: readonly [cause: string, limit: number];
   readonly request?: {
     readonly once: EncodedIdempotencyKey;
@@ -54,7 +56,11 @@ export function decodeStep([cause, view, emitted]: EncodedStep): StoredStep {
 export function encodeChange(change: ActorChange): CommitOperation {
   const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = change;
   const op: Mutable<CommitOperation> = { type: 'commit', name, timeMs };
-  if (row !== undefined) op.row = row && encodeRow(row);
+  if (row != null && change.delta !== undefined) {
+    const { view, details } = change.delta;
+    op.row = encodeRow({ ...row, view: view ? '' : row.view, details: details ? '' : row.details });
+    op.delta = [view, details];
+  } else if (row !== undefined) op.row = row && encodeRow(row);
   if (emitted !== undefined) op.emitted = emitted;
   if (step !== undefined) op.step = [step.cause, step.limit];
   if (sent !== undefined) op.sent = sent;
@@ -69,10 +75,12 @@ export function encodeChange(change: ActorChange): CommitOperation {
   return op;
 }
 
+/** Each text of the row that has a delta stays empty. `ActorTables.apply` rebuilds it. */
 export function decodeChange(op: CommitOperation): ActorChange {
   const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = op;
   const change: Mutable<ActorChange> = { name, timeMs };
   if (row !== undefined) change.row = row && decodeRow(row);
+  if (op.delta !== undefined) change.delta = { view: op.delta[0], details: op.delta[1] };
   if (emitted !== undefined) change.emitted = emitted;
   if (step !== undefined) change.step = { cause: step[0], limit: step[1] };
   if (sent !== undefined) change.sent = sent;

@@ -1,3 +1,4 @@
+import { invariant } from '../../machines/assert.ts';
 import { ERROR } from '../../machines/operations.ts';
 import type { Loss } from './executor/executor.ts';
 import {
@@ -173,6 +174,7 @@ export class Turns {
   #takeReports({ actor, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
     const { queue, complete, measure } = this.#host;
     if (jobs.length === 0) return 0;
+    invariant(actor.row === turn.row, 'a row stays as it is during its turn', () => actor.name);
     const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
     const taken = overflow === -1 ? reports : reports.slice(0, overflow);
     actor.running = 0;

@@ -7,6 +7,7 @@ import {
 } from '../../machines/durable/changes.ts';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ActorOperation, ERROR, type IdempotencyKey, type Outcome } from '../../machines/operations.ts';
+import { diffRows } from '../protocol/delta.ts';
 import { RETENTION_MS } from '../protocol/idempotency.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
@@ -378,6 +379,7 @@ export class Owner {
   #describeResult({ name, row = null }: LoadedActor, cause: JobCause | Edit, result: StepResult): StepReport {
     const { types, wallMs } = this.#host;
     const report: StepReport = { ...result, timeMs: wallMs(), durationMs: 0 };
+    if (row !== null && result.row != null) report.delta = diffRows(row, result.row);
     if (result.emitted !== undefined)
       report.history = buildHistoryStep(types, name, cause as Edit, row, result, report.timeMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause as Edit, row, result);
@@ -401,7 +403,7 @@ export class Owner {
    */
   #buildChange({ job: { actor, request }, cause, result }: CompletedJob): ActorChange | null {
     const { name } = actor;
-    const { row, emitted, sent = [], history, recordedCause, timeMs } = result;
+    const { row, delta, emitted, sent = [], history, recordedCause, timeMs } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
       name,
       timeMs,
@@ -410,6 +412,7 @@ export class Owner {
     const isRetry = request !== undefined && request.storedResult !== null;
     if (isRetry && cause.type !== 'message') return change;
     if (row !== undefined) change.row = row;
+    if (delta !== undefined) change.delta = delta;
     if (emitted !== undefined) change.emitted = emitted;
     if (history !== undefined) change.step = history;
     if (sent.length > 0) change.sent = sent;

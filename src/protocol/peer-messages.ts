@@ -1,6 +1,7 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
+import { isTextDelta } from './delta.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { type Protocol, read } from './messages.ts';
 import { isEncodedRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
@@ -233,6 +234,7 @@ function isActorChange(change: Fields): boolean {
     isText(name) &&
     isClock(timeMs) &&
     (row == null || isEncodedRow(row)) &&
+    (change.delta === undefined || (row != null && isRowDelta(change.delta))) &&
     isText(emitted ?? '') &&
     (step === undefined || (Array.isArray(step) && isText(step[0]) && isCount(step[1]))) &&
     isText(cause ?? '') &&
@@ -247,6 +249,10 @@ function isActorChange(change: Fields): boolean {
         isOptionalCount(request.retentionMs) &&
         (request.outcome === undefined || isOutcome(request.outcome))))
   );
+}
+
+function isRowDelta(value: unknown): boolean {
+  return Array.isArray(value) && value.length === 2 && value.every((one) => one === null || isTextDelta(one));
 }
 
 function isActor({ actor, id }: Fields): boolean {

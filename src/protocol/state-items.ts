@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import type { RestoreOperation } from '../../machines/operations.ts';
+import { isTextDelta } from './delta.ts';
 import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
@@ -7,7 +8,19 @@ const summary = v.object({ value: v.string(), status: v.string(), version: v.str
 const typed = v.object({ type: v.string() });
 /** The idempotency records of a client. */
 const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
-const steps = v.array(v.strictTuple([count, count, count, v.string(), v.string(), v.string()]));
+const delta = v.nullable(v.custom(isTextDelta));
+/** The fields of a history step after its number and its revision. */
+const stepFields = [count, v.string(), v.union([v.string(), delta]), v.string(), count] as const;
+const steps = v.array(v.strictTuple([count, count, ...stepFields]));
+const basedText = v.nullable(v.tuple([count, delta]));
+const actor = v.tuple([
+  v.custom(isEncodedRow),
+  v.number(),
+  v.tuple([count, count, count]),
+  steps,
+  summary,
+  v.tuple([count, count, basedText, basedText]),
+]);
 
 /** Whether this is an `EncodedRow`. Nodes copy its texts without parsing them. */
 export function isEncodedRow(value: unknown): boolean {
@@ -28,12 +41,11 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.string()])],
-  [
-    'actors/',
-    v.tuple([count, v.tuple([v.custom(isEncodedRow), v.number(), v.tuple([count, count, count]), steps])]),
-  ],
+  ['actors/', v.tuple([count, actor])],
+  ['bases/', v.tuple([count, v.string()])],
+  ['details/', v.tuple([count, v.string()])],
   ['blocks/', v.tuple([count, steps])],
-  ['history/', v.tuple([count, v.tuple([count, v.string(), v.string(), v.string()])])],
+  ['history/', v.tuple([count, v.tuple(stepFields)])],
   ['count/', v.tuple([count, v.tuple([count, summary])])],
   ['minutes', v.tuple([count, count])],
   ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],

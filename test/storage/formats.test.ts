@@ -13,7 +13,8 @@ import { runCommand } from '../support/command.ts';
 
 /**
  * Data directories that earlier builds have written. For a new format, run `actorum serve` with `formats/machines.mjs` and
- * FIXTURE=1, send the two requests below that have an idempotency key, write 18 MB to get a checkpoint, stop it, and pack its directory.
+ * FIXTURE=1, send the two requests below that have an idempotency key, and two ADD to `draft/a`. Write 18 MB to get a
+ * checkpoint, send a third ADD, stop the node, and pack its directory.
  */
 
 const FOLDER = 'test/storage/formats';
@@ -54,7 +55,7 @@ it('a directory keeps its keys and their idempotency records, also after a resta
 });
 
 it('a directory keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record', async () => {
-  const key = 'job/a/call/0iio47u1-1c.1';
+  const key = 'job/a/call/0vyty821-1c.1';
   const { ask } = await start(unpack(FORMAT), machines);
   expect(await ask('/actors/job?status=active&version=1')).toMatchObject({ items: [{ id: 'a' }] });
   expect(await ask('/actors/job/a', { ...KEYED, body: '{}' })).toMatchObject({
@@ -65,6 +66,15 @@ it('a directory keeps an actor with its child, its timer, its open promise, its 
   await expect
     .poll(() => Promise.all([ask('/actors/job/a'), ask('/actors/inbox/a')]), { timeout: 60_000 })
     .toMatchObject([{ context: { year: 1970, n: 1, hasFired: true, key } }, { value: 'noted' }]);
+});
+
+it('a directory keeps a long state and its history, which are stored as deltas', async () => {
+  const { ask } = await start(unpack(FORMAT), machines);
+  const items = [1, 2, 3].map((n) => ({ context: { n, text: 'long '.repeat(500) } }));
+  expect(await ask('/actors/draft/a/history')).toMatchObject({ items });
+  expect(await ask('/actors/draft/a', { method: 'POST', body: '{"type":"ADD"}' })).toMatchObject({
+    context: { n: 4 },
+  });
 });
 
 /** The SHA-256 of each file in a directory. `lock.mdb` holds no data, only the locks of the last process that used LMDB. */

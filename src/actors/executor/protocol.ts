@@ -1,4 +1,4 @@
-import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
+import type { ActorChange, ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
 import type { AttemptOutcome } from '../actor-monitor.ts';
 import type { Address } from '../live-actor.ts';
 import type { ChildRecord, Invocation } from '../record.ts';
@@ -54,6 +54,8 @@ export type StepReport = Omit<StepResult, 'live' | 'forCallbacks'> & {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly timeMs: number;
   readonly durationMs: number;
+  /** How `row` differs from the row on which the step ran. */
+  delta?: RowDelta | undefined;
   history?: ActorChange['step'];
   /** @see ActorChange.cause */
   recordedCause?: string;

@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { diffRows } from '../../protocol/delta.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { buildHistoryStep } from '../history.ts';
 import { createIdleContext, type StepContext } from '../live-actor.ts';
@@ -149,6 +150,7 @@ export class Runner {
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
     const { event, live, forCallbacks = [], ...plain } = result;
     const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
+    if (row !== null && result.row != null) report.delta = diffRows(row, result.row);
     if (result.emitted !== undefined)
       report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);

@@ -1,14 +1,14 @@
 import type { BackupRecord } from '../../../machines/backup.ts';
-import { type ActorChange, type ActorSummary, summaryOf } from '../../../machines/durable/changes.ts';
 import {
-  decodeRow,
-  decodeStep,
-  type EncodedRow,
-  type EncodedStep,
-  encodeRow,
-} from '../../../machines/durable/encoding.ts';
+  type ActorChange,
+  type ActorRow,
+  type ActorSummary,
+  summaryOf,
+  type TextDelta,
+} from '../../../machines/durable/changes.ts';
+import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { StateItem } from '../../../machines/raft/types.ts';
+import { measureDelta } from '../../protocol/delta.ts';
 import type { FieldCondition } from '../../protocol/index-entries.ts';
 import {
   groupKey,
@@ -20,6 +20,21 @@ import {
 } from '../../protocol/stored-actors.ts';
 import { hash } from '../../util/hash.ts';
 import { merged } from '../../util/sorted-map.ts';
+import {
+  BASES,
+  type BasedText,
+  type BaseReader,
+  DETAILS,
+  deleteTexts,
+  dropHeavyDeltas,
+  joinRow,
+  presentBase,
+  readView,
+  splitRow,
+  type Texts,
+  trimBases,
+  writeTexts,
+} from './actor-texts.ts';
 import { FIELDS, listEntryPrefixes, writeIndexEntries } from './index-tables.ts';
 import { fromSortable, sortable } from './key-registers.ts';
 import { OUTBOX, OUTBOX_PREFIXES, OutboxTables, toMessageRecord } from './outbox-tables.ts';
@@ -31,9 +46,11 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  *
  * | item                   | content                                                  |
  * | ---------------------- | -------------------------------------------------------- |
- * | `actors/name`          | `[row, sinceMs, [firstStep, nextStep, singleEnd], open]` |
+ * | `actors/name`          | `[row, sinceMs, step numbers, open, summary, texts]`     |
+ * | `bases/name/number`    | a long view; see actor-texts.ts                          |
+ * | `details/name`         | long details                                             |
  * | `blocks/name/step`     | the short history steps in the block starting at `step`  |
- * | `history/name/step`    | one long history step: `[previous revision, ...texts]`   |
+ * | `history/name/step`    | one long history step, without its number and revision   |
  * | `deleted/bucket`       | nothing; the revision is that of the deletion            |
  * | `count/type/group`     | `[count, summary]`                                       |
  * | `state/group/id`       | nothing                                                  |
@@ -57,6 +74,8 @@ const RECOVER = 'recover/';
 /** The key prefixes of all items that describe existing actors. Deletion markers are not included. */
 export const ACTOR_PREFIXES = [
   ACTORS,
+  BASES,
+  DETAILS,
   BLOCKS,
   HISTORY,
   ...OUTBOX_PREFIXES,
@@ -93,8 +112,20 @@ type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   /** The steps of the newest block, which is not full yet. They are kept encoded because every step rewrites them. */
   readonly open: readonly StepItem[];
 };
-type StepItem = readonly [number: number, revision: number, before: number, ...EncodedStep];
-type Actor = StoredActor & History;
+/**
+ * `before` is the revision of the previous step, or 0. A view that is no string is the delta from the base with the number
+ * `base`; null stands for that base itself. No later step rests on an earlier base.
+ */
+type StepFields = readonly [
+  before: number,
+  cause: string,
+  view: string | TextDelta | null,
+  emitted: string,
+  base: number,
+];
+type StepItem = readonly [number: number, revision: number, ...StepFields];
+/** An actor as it is read from its own item: `row` lacks the texts that have a base. */
+type Actor = StoredActor & History & { readonly summary: ActorSummary; readonly texts: Texts };
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
@@ -104,10 +135,17 @@ export type ActorGroup = ActorSummary & { readonly key: string; readonly count: 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
 type ActorItem = readonly [
   number,
-  readonly [EncodedRow, number, readonly [number, number, number], readonly StepItem[]],
+  readonly [
+    row: EncodedRow,
+    sinceMs: number,
+    numbers: readonly [firstStep: number, nextStep: number, singleEnd: number],
+    open: readonly StepItem[],
+    summary: ActorSummary,
+    texts: readonly [firstBase: number, nextBase: number, view: BasedText | null, details: BasedText | null],
+  ],
 ];
 type BlockItem = readonly [number, readonly StepItem[]];
-type HistoryItem = readonly [number, readonly [before: number, ...EncodedStep]];
+type HistoryItem = readonly [number, StepFields];
 type CountItem = readonly [number, readonly [number, ActorSummary]];
 
 /**
@@ -124,38 +162,36 @@ export class ActorTables {
   }
 
   /** Returns the actor named `name` (`type/id`), or null if it does not exist. */
-  get(name: string): Actor | null {
-    const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
-    return item === undefined ? null : decodeActor(item);
+  get(name: string): StoredActor | null {
+    const actor = this.#read(name);
+    if (actor === null) return null;
+    const { index, sinceMs, firstStep, nextStep } = actor;
+    return { row: joinRow(this.#items, name, actor), index, sinceMs, firstStep, nextStep };
   }
 
-  /** Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages. */
-  apply(change: ActorChange, revision: number): void {
-    const { name, timeMs, row, emitted, step } = change;
+  /** @see dropHeavyDeltas */
+  dropHeavyDeltas(change: ActorChange): ActorChange {
+    const actor = change.delta && this.#read(change.name);
+    return actor ? dropHeavyDeltas(change, actor.texts) : change;
+  }
+
+  /**
+   * Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages.
+   * @returns the change with its whole row, and without a delta
+   */
+  apply(change: ActorChange, revision: number): ActorChange {
+    const { name, row } = change;
     this.outbox.apply(change, revision);
-    if (row === undefined) return;
-    const before = this.get(name);
-    if (row === null) return before === null ? undefined : this.#delete(name, before, revision);
-    const was = before && summaryOf(before.row);
-    const is = summaryOf(row);
-    let { index = revision, sinceMs = 0 } = before ?? {};
-    let history: History = before ?? NO_HISTORY;
-    if (step !== undefined) {
-      if (was?.value !== is.value) sinceMs = timeMs;
-      const { cause, limit } = step;
-      const own: StepItem = [
-        history.nextStep,
-        revision,
-        before?.index ?? 0,
-        cause,
-        row.view,
-        emitted ?? '[]',
-      ];
-      history = this.#append(name, history, own, limit);
+    if (row === undefined) return change;
+    const before = this.#readForChange(name);
+    if (row === null) {
+      if (before !== null) this.#delete(name, before, revision);
+      return change;
     }
-    if (emitted !== undefined) index = revision;
-    const { firstStep, nextStep, singleEnd, open } = history;
-    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open }, [was, is]);
+    const whole = this.#advance(change, row, before, revision);
+    if (change.delta === undefined) return change;
+    const { delta: _, ...rest } = change;
+    return { ...rest, row: whole };
   }
 
   /** Imports one record from a backup. */
@@ -163,29 +199,80 @@ export class ActorTables {
     const { index } = record;
     if ('actor' in record) {
       const {
-        actor,
-        row,
+        actor: name,
         since: sinceMs,
         steps: [firstStep, nextStep],
       } = record;
-      // Steps restored from a backup are stored as separate items, not in blocks.
+      const before = this.#readForChange(name);
+      const { row, texts } = writeTexts(this.#items, { name }, decodeRow(record.row), before, index);
+      // Steps restored from a backup are stored whole, and as separate items.
       const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
-      this.#put(actor, this.get(actor), { row: decodeRow(row), index, sinceMs, ...history });
-    } else if ('history' in record)
-      this.#items.set(stepName(HISTORY, record.history, record.number), [
-        index,
-        [record.before, ...record.step],
-      ]);
-    else this.outbox.load(record);
+      this.#put(name, before, { row, index, sinceMs, ...history, summary: summaryOf(row), texts });
+    } else if ('history' in record) {
+      const fields: StepFields = [record.before, ...record.step, 0];
+      this.#items.set(stepName(HISTORY, record.history, record.number), [index, fields]);
+    } else this.outbox.load(record);
+  }
+
+  #read(name: string): Actor | null {
+    const item = this.#items.get<ActorItem>(ACTORS + sortable(name));
+    return item === undefined ? null : decodeActor(item);
+  }
+
+  /** Reads an actor before a change. Its summary stands for its texts, unless it has indexed fields. */
+  #readForChange(name: string): Actor | null {
+    const actor = this.#read(name);
+    if (actor?.summary.stamp === undefined) return actor;
+    return { ...actor, row: joinRow(this.#items, name, actor) };
+  }
+
+  /** Stores the new row of an actor, and its step if it has one. Returns the whole row. */
+  #advance(change: ActorChange, given: ActorRow, before: Actor | null, revision: number): ActorRow {
+    const { name, timeMs, emitted, step } = change;
+    const written = writeTexts(this.#items, change, given, before, revision);
+    const { row } = written;
+    const summary = summaryOf(row);
+    let { texts } = written;
+    let { index = revision, sinceMs = 0 } = before ?? {};
+    let history: History = before ?? NO_HISTORY;
+    if (step !== undefined) {
+      if (before?.summary.value !== summary.value) sinceMs = timeMs;
+      const { cause, limit } = step;
+      const view = texts.view === null ? row.view : texts.view[1];
+      const fields: StepFields = [before?.index ?? 0, cause, view, emitted ?? '[]', presentBase(texts)];
+      const trimmed = this.#append(name, history, revision, fields, limit);
+      // Finding the oldest base in use reads a step. For a long history, that happens once for each block.
+      if (limit <= BLOCK || blockOf(trimmed.firstStep) > blockOf(history.firstStep))
+        texts = trimBases(this.#items, name, texts, this.#findOldestBase(name, trimmed, texts));
+      history = trimmed;
+    }
+    if (emitted !== undefined) index = revision;
+    const { firstStep, nextStep, singleEnd, open } = history;
+    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open, summary, texts });
+    return row;
+  }
+
+  /** Returns the number of the oldest base that the actor or its history needs. */
+  #findOldestBase(name: string, history: History, texts: Texts): number {
+    const present = presentBase(texts);
+    if (texts.firstBase === present || history.firstStep === history.nextStep) return present;
+    const [, , , , , , base] = this.#readStep(name, history, history.firstStep);
+    return base;
+  }
+
+  #readStep(name: string, { nextStep, open }: History, number: number): StepItem {
+    const items = this.#items;
+    const start = blockOf(number);
+    const block = start + BLOCK > nextStep ? open : items.get<BlockItem>(stepName(BLOCKS, name, start))?.[1];
+    const short = block?.find(([own]) => own === number);
+    if (short !== undefined) return short;
+    const [revision, fields] = items.get<HistoryItem>(stepName(HISTORY, name, number)) as HistoryItem;
+    return [number, revision, ...fields];
   }
 
   /** Writes an actor and updates the indexes. `before` is null for a new actor; `after` is null for a deleted one. */
-  #put(
-    name: string,
-    before: Actor | null,
-    after: Actor | null,
-    [was, is]: readonly (ActorSummary | null)[] = [before, after].map((one) => one && summaryOf(one.row)),
-  ): void {
+  #put(name: string, before: Actor | null, after: Actor | null): void {
+    const [was = null, is = null] = [before?.summary, after?.summary];
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
@@ -223,33 +310,24 @@ export class ActorTables {
     after: number,
   ): { readonly isComplete: boolean; readonly isTruncated: boolean; steps(): Iterable<HistoryEntry> } {
     const items = this.#items;
-    const { index = 0, firstStep = 0, nextStep = 0, open = [] } = this.get(name) ?? {};
-    const readItem = (number: number): StepItem => {
-      const start = number - (number % BLOCK);
-      const block =
-        start + BLOCK > nextStep ? open : items.get<BlockItem>(stepName(BLOCKS, name, start))?.[1];
-      const short = block?.find(([own]) => own === number);
-      if (short !== undefined) return short;
-      const [revision, rest] = items.get<HistoryItem>(stepName(HISTORY, name, number)) as HistoryItem;
-      return [number, revision, ...rest];
-    };
-    const readStep = (number: number) => decodeStepItem(readItem(number));
+    const actor = this.#read(name);
+    const { index = 0, firstStep = 0, nextStep = 0 } = actor ?? {};
+    const readStep = (number: number) => this.#readStep(name, actor as Actor, number);
     let [low, high] = [index <= after ? nextStep : firstStep, nextStep];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (readStep(middle).index <= after) low = middle + 1;
+      const [, revision] = readStep(middle);
+      if (revision <= after) low = middle + 1;
       else high = middle;
     }
-    const previous = low < nextStep ? readStep(low).before : index;
+    const [, , previous] = low < nextStep ? readStep(low) : [0, 0, index];
     const deleted = () => items.get<readonly [number]>(deletionName(name))?.[0] ?? 0;
     return {
       isComplete: (previous || deleted()) <= after,
       isTruncated: previous > after,
       *steps() {
-        for (let number = low; number < nextStep; number += 1) {
-          const { index: revision, step } = readStep(number);
-          yield { index: revision, step };
-        }
+        for (let number = low; number < nextStep; number += 1)
+          yield decodeStepItem(items, name, readStep(number));
       },
     };
   }
@@ -322,17 +400,19 @@ export class ActorTables {
 
   #delete(name: string, actor: Actor, revision: number): void {
     this.#trim(name, actor.firstStep, actor.nextStep, actor.singleEnd);
+    deleteTexts(this.#items, name, actor.texts);
     this.#items.set(deletionName(name), [revision, null]);
     this.#put(name, actor, null);
   }
 
   /** Appends a step to an actor's history, and trims the history towards its latest `limit` steps. */
-  #append(name: string, { firstStep, singleEnd, open }: History, step: StepItem, limit: number): History {
-    const [number, revision, before, cause, view, emitted] = step;
+  #append(name: string, history: History, revision: number, fields: StepFields, limit: number): History {
+    const { firstStep, nextStep: number } = history;
     const nextStep = number + 1;
-    if (cause.length + view.length + emitted.length <= SHORT_STEP) open = [...open, step];
+    let { singleEnd, open } = history;
+    if (measureStep(fields) <= SHORT_STEP) open = [...open, [number, revision, ...fields]];
     else {
-      this.#items.add(stepName(HISTORY, name, number), [revision, [before, cause, view, emitted]]);
+      this.#items.add(stepName(HISTORY, name, number), [revision, fields]);
       singleEnd = nextStep;
     }
     const kept = Math.min(Math.max(firstStep, nextStep - limit), firstStep + MAX_TRIMMED);
@@ -373,44 +453,99 @@ export class ActorTables {
 }
 
 /**
- * Converts a state item to backup records. Returns null for index entries, because a restore rebuilds the indexes.
- * @param items used to look up the actor that a history block belongs to
+ * Converts a state item to backup records, which hold whole texts. Returns null for index entries, because a restore
+ * rebuilds the indexes, and for bases.
+ * @param frozen used to look up bases, and the actor that a history block belongs to
  */
-export function toBackupRecords(name: string, item: Json, items: FrozenItems): readonly ActorRecord[] | null {
+export function toBackupRecords(
+  name: string,
+  item: Json,
+  frozen: FrozenItems,
+): readonly ActorRecord[] | null {
   if (name.startsWith(OUTBOX)) return [toMessageRecord(item)];
+  const items: BaseReader = { get: frozen.get, reportDamage: (error) => error };
   if (name.startsWith(ACTORS)) {
-    const { row, index, sinceMs: since, firstStep, nextStep, open } = decodeActor(item as ActorItem);
+    const stored = decodeActor(item as ActorItem);
+    const { index, sinceMs: since, firstStep, nextStep, open } = stored;
     const actor = fromSortable(name.slice(ACTORS.length));
-    const steps = open.map((step) => toStepRecord(actor, step));
-    return [{ actor, index, since, steps: [firstStep, nextStep], row: encodeRow(row) }, ...steps];
+    const row = encodeRow(joinRow(items, actor, stored));
+    const steps = open.map((step) => toStepRecord(items, actor, step));
+    return [{ actor, index, since, steps: [firstStep, nextStep], row }, ...steps];
   }
   const cut = name.lastIndexOf('/');
   const actor = name.slice(name.indexOf('/') + 1, cut);
   if (name.startsWith(HISTORY)) {
-    const [revision, rest] = item as HistoryItem;
-    return [toStepRecord(actor, [Number(name.slice(cut + 1)), revision, ...rest])];
+    const [revision, fields] = item as HistoryItem;
+    return [toStepRecord(items, actor, [Number(name.slice(cut + 1)), revision, ...fields])];
   }
   if (!name.startsWith(BLOCKS)) return null;
-  const [[, own]] = take(items.scan(ACTORS + sortable(actor)), 1) as [StateItem];
-  const { firstStep } = decodeActor(own as ActorItem);
-  return (item as BlockItem)[1].flatMap((step) => (step[0] < firstStep ? [] : toStepRecord(actor, step)));
+  const { firstStep } = decodeActor(items.get(ACTORS + sortable(actor)) as ActorItem);
+  return (item as BlockItem)[1].flatMap((step) =>
+    step[0] < firstStep ? [] : toStepRecord(items, actor, step),
+  );
 }
 
-function toStepRecord(history: string, [number, index, before, ...step]: StepItem): ActorRecord {
-  return { history, number, index, before, step };
+function toStepRecord(items: BaseReader, history: string, item: StepItem): ActorRecord {
+  const [number, index, before] = item;
+  return { history, number, index, before, step: encodeStep(decodeStepItem(items, history, item).step) };
 }
 
-/** Decodes a history step. `before` is the revision of the previous step, or 0 if there is none. */
-function decodeStepItem([, index, before, ...step]: StepItem): HistoryEntry & { readonly before: number } {
-  return { index, before, step: decodeStep(step) };
+function decodeStepItem(items: BaseReader, name: string, item: StepItem): HistoryEntry {
+  const [, index, , cause, stored, emitted, base] = item;
+  const view = typeof stored === 'string' ? stored : readView(items, name, base, stored);
+  return { index, step: { cause, view, emitted } };
 }
 
-function decodeActor([index, [row, sinceMs, [firstStep, nextStep, singleEnd], open]]: ActorItem): Actor {
-  return { row: decodeRow(row), index, sinceMs, firstStep, nextStep, singleEnd, open };
+function measureStep([, cause, view, emitted]: StepFields): number {
+  const length = cause.length + emitted.length;
+  if (view === null) return length;
+  return length + (typeof view === 'string' ? view.length : measureDelta(view));
 }
 
-function encodeActor({ row, index, sinceMs, firstStep, nextStep, singleEnd, open }: Actor): ActorItem {
-  return [index, [encodeRow(row), sinceMs, [firstStep, nextStep, singleEnd], open]];
+function decodeActor([index, [row, sinceMs, numbers, open, summary, texts]]: ActorItem): Actor {
+  const [firstStep, nextStep, singleEnd] = numbers;
+  const [firstBase, nextBase, view, details] = texts;
+  return {
+    row: decodeRow(row),
+    index,
+    sinceMs,
+    firstStep,
+    nextStep,
+    singleEnd,
+    open,
+    summary,
+    texts: { firstBase, nextBase, view, details },
+  };
+}
+
+function encodeActor({
+  row,
+  index,
+  sinceMs,
+  firstStep,
+  nextStep,
+  singleEnd,
+  open,
+  summary,
+  texts,
+}: Actor): ActorItem {
+  const { firstBase, nextBase, view, details } = texts;
+  return [
+    index,
+    [
+      encodeRow(splitRow({ row, texts })),
+      sinceMs,
+      [firstStep, nextStep, singleEnd],
+      open,
+      summary,
+      [firstBase, nextBase, view, details],
+    ],
+  ];
+}
+
+/** Returns the number of the first step in the block of this step. */
+function blockOf(step: number): number {
+  return step - (step % BLOCK);
 }
 
 function timerName(name: string, dueMs: number | null): string | null {

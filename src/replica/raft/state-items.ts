@@ -80,7 +80,7 @@ export class StateItems {
       try {
         cached = { value: this.#checkpoint?.get(name) };
       } catch (error) {
-        throw this.#report(error);
+        throw this.reportDamage(error);
       }
       this.#cache.set(name, cached);
     }
@@ -108,7 +108,7 @@ export class StateItems {
     try {
       yield* scanMerged(this.#layers, this.#checkpoint, prefix, after) as Iterable<readonly [string, T]>;
     } catch (error) {
-      throw this.#report(error);
+      throw this.reportDamage(error);
     }
   }
 
@@ -126,6 +126,10 @@ export class StateItems {
     for (const { changes } of this.#layers)
       for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add([...change]);
     return {
+      get: <T>(name: string) => {
+        const change = copy.changes.get(name);
+        return (change === undefined ? checkpoint?.get(name) : change[1]) as T | undefined;
+      },
       scan: (prefix, after = null) => scanMerged([copy], checkpoint, prefix, after),
       close: () => checkpoint?.close(),
     };
@@ -157,6 +161,12 @@ export class StateItems {
     this.settle(checkpoint);
   }
 
+  /** Calls `onDamage` if the error signals corrupt data, and returns the error. */
+  reportDamage(error: unknown): unknown {
+    if (isDamage(error)) this.onDamage({ kind: 'damaged', text: error.message });
+    return error;
+  }
+
   #put(name: string, value: Json | undefined, isNew: boolean): void {
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
@@ -176,15 +186,11 @@ export class StateItems {
       else if (!isNew || this.#cache.has(name)) this.#cache.set(name, { value });
     }
   }
-
-  #report(error: unknown): unknown {
-    if (isDamage(error)) this.onDamage({ kind: 'damaged', text: error.message });
-    return error;
-  }
 }
 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called. */
 export type FrozenItems = {
+  get: StateItems['get'];
   /** Iterates over the items whose names start with `prefix`, like `StateItems.scan`. */
   scan(prefix: string, after?: string | null): Iterable<StateItem>;
   close(): void;

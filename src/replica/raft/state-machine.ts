@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import { type ActorChange, outcomeOf } from '../../../machines/durable/changes.ts';
-import { type CommitOperation, decodeChange } from '../../../machines/durable/encoding.ts';
+import { type CommitOperation, decodeChange, encodeChange } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
   decodeIdempotencyKey,
@@ -282,10 +282,9 @@ export class ReplicatedState {
    * is the same whichever version of the application is deployed.
    */
   #commit(op: CommitOperation, term: number): void {
-    const change = decodeChange(op);
-    const { request, cause } = change;
     const index = this.revision;
-    this.tables.apply(change, index);
+    const change = this.tables.apply(decodeChange(op), index);
+    const { request, cause } = change;
     if (request !== undefined)
       this.idempotency.record(
         request.idempotencyKey,
@@ -294,7 +293,8 @@ export class ReplicatedState {
         outcomeOf(change),
         request.retentionMs,
       );
-    if (cause !== undefined) this.items.add(STEP_LOG + index, [index, JSON.stringify([index, op])]);
+    if (cause !== undefined)
+      this.items.add(STEP_LOG + index, [index, JSON.stringify([index, encodeChange(change)])]);
     this.actors?.onCommit(change, index, term);
   }
 

@@ -25,6 +25,7 @@ import { nameOf, splitName } from '../../actors/record.ts';
 import { showAsStored } from '../../actors/step.ts';
 import type { StepLogPage } from '../../actors/step-log.ts';
 import type { ActorStore, Loaded } from '../../actors/store.ts';
+import { measureDelta } from '../../protocol/delta.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
@@ -38,6 +39,11 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
  * requests are dropped, and the nodes that sent them retry.
  */
 const MAX_EARLY = 20_000;
+/**
+ * Applying a delta takes time for the whole text. So an entry counts as this share of that text, too. That bounds the
+ * work for one message, and for the log after a checkpoint.
+ */
+const REBUILT_SHARE = 1 / 32;
 
 /** A request, and the wall-clock time by which its step must start. */
 type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
@@ -288,6 +294,20 @@ export class RaftActors implements ActorHooks {
     };
     const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};
+    /** The actors with an uncommitted new base. Until its commit, the tables still show the weight of the old one. */
+    const rebasing = new Set<string>();
+    const propose = (given: ActorChange, done: (index: number) => void) => {
+      const { unappended, callbacks } = this.#ownership as Ownership;
+      const { name, sent } = given;
+      const change = rebasing.has(name) ? given : tables.dropHeavyDeltas(given);
+      if (change !== given) rebasing.add(name);
+      unappended.push(buildEntry(change, term));
+      callbacks.push((index) => {
+        if (change !== given) rebasing.delete(name);
+        if (sent !== undefined) onScan([], sent.map(countMessage));
+        done(index);
+      });
+    };
     return {
       epochOf: () => epoch,
       load: (name, key, done) =>
@@ -295,18 +315,10 @@ export class RaftActors implements ActorHooks {
           const { row = null, index = 0 } = tables.get(name) ?? {};
           done({ row, index, storedResult: findResult(name, key) });
         }),
-      commit: (changes, done) => {
-        const { unappended, callbacks } = this.#ownership as Ownership;
-        for (const change of changes) {
-          unappended.push(buildEntry(change, term));
-          const { sent } = change;
-          const announce = (index: number) => {
-            onScan([], (sent ?? []).map(countMessage));
-            done(index);
-          };
-          callbacks.push(sent === undefined ? done : announce);
-        }
-      },
+      commit: (changes, done) =>
+        unlessDamaged(() => {
+          for (const change of changes) propose(change, done);
+        }),
       scan: (done) => {
         onScan = done;
         unlessDamaged(() => done(tables.toRecover(), tables.outbox.mailboxes()));
@@ -336,7 +348,13 @@ export class RaftActors implements ActorHooks {
 }
 
 function buildEntry(change: ActorChange, term: number): Entry {
-  return { term, op: encodeChange(change), origin: null, number: 0, bytes: bytesOf(change) };
+  const { row, delta } = change;
+  let bytes = bytesOf(change);
+  for (const field of ['view', 'details'] as const) {
+    const own = delta?.[field];
+    if (row && own) bytes += measureDelta(own) - Math.floor((1 - REBUILT_SHARE) * row[field].length);
+  }
+  return { term, op: encodeChange(change), origin: null, number: 0, bytes };
 }
 
 /**

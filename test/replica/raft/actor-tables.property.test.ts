@@ -1,85 +1,210 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { BackupRecord } from '../../../machines/backup.ts';
-import type { ActorRow } from '../../../machines/durable/changes.ts';
-import { encodeRow } from '../../../machines/durable/encoding.ts';
+import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
+import { decodeChange, encodeChange, encodeRow } from '../../../machines/durable/encoding.ts';
+import type { Json } from '../../../machines/json.ts';
+import { diffRows } from '../../../src/protocol/delta.ts';
 import { isStateItem } from '../../../src/protocol/state-items.ts';
 import type { HistoryEntry } from '../../../src/protocol/stored-actors.ts';
 import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { MORE } from '../../support/more.ts';
+import { editText, textEdit } from '../../support/text-edits.ts';
 
 /** One name begins with another one, and one sorts differently by bytes and by code units. */
 const NAMES = ['t/a', 't/a/8', 't/😀'];
 const actor = fc.constantFrom(...NAMES);
+/** A write without an event is no step, and changes only the details. */
+const write = fc.record({
+  view: textEdit,
+  details: textEdit,
+  event: fc.constantFrom('c', 'c', 'c'.repeat(500), null),
+});
 const command = fc.oneof(
   {
     weight: 8,
     arbitrary: fc.record({
       actor,
-      steps: fc.array(fc.constantFrom('short', 'short', 'long'), { minLength: 1, maxLength: 20 }),
+      writes: fc.array(write, { minLength: 1, maxLength: 30, size: 'max' }),
       limit: fc.constantFrom(0, 1, 7, 8, 9, 20, 100),
     }),
   },
   fc.record({ actor }),
-  fc.constant('restore'),
+  { weight: 4, arbitrary: fc.constantFrom('restore', 'checkpoint', 'restart', 'snapshot') },
 );
 
-const rowOf = (context: string): ActorRow => ({
-  view: `{"value":"a","status":"active","context":"${context}"}`,
-  details: '',
+const HEAD = '{"value":"a","status":"active","context":"';
+const rowOf = (context: string, details = ''): ActorRow => ({
+  view: `${HEAD}${context}"}`,
+  details,
   dueMs: null,
   needsRecovery: false,
 });
+/** One actor has an indexed field. */
+const fieldsOf = (name: string, seed: number) =>
+  name === 't/a' ? `{"fields":{"n":${seed % 3}},"stamp":"s","data":` : '';
+const copy = <T>(value: T): T => JSON.parse(JSON.stringify(value));
 
-function backupOf(items: StateItems): BackupRecord[] {
-  return [...backupPages(items.freeze(null))].flat().map((line) => JSON.parse(line));
+/** The tables of one node, above a disk that has its latest checkpoint. */
+class Node {
+  items = new StateItems();
+  tables = new ActorTables(this.items);
+  index = 0;
+  #disk = new Map<string, Json>();
+
+  /** Commits a change as the leader does: with its deltas, and through the log. Returns the row that was applied. */
+  commit(name: string, before: ActorRow | undefined, row: ActorRow, step?: ActorChange['step']) {
+    const delta = before && diffRows(before, row);
+    const change = { name, timeMs: 0, row, ...(delta && { delta }), ...(step && { step, emitted: '[]' }) };
+    const logged = copy(encodeChange(this.tables.dropHeavyDeltas(change)));
+    return this.tables.apply(decodeChange(logged), ++this.index).row;
+  }
+
+  checkpoint(): void {
+    this.#disk = new Map(this.#disk);
+    for (const [name, value, isNew] of this.items.takeChanges()) {
+      expect(isNew && this.#disk.has(name)).toBe(false);
+      if (value === undefined) this.#disk.delete(name);
+      else this.#disk.set(name, copy(value));
+    }
+    this.items.settle(this.#openDisk());
+  }
+
+  restart(): void {
+    this.checkpoint();
+    this.#start();
+  }
+
+  /** Continues as a follower that has received the state as a snapshot. */
+  snapshot(): void {
+    const items = copy([...this.items.scan('')]);
+    expect(items.filter((item) => !isStateItem(item))).toEqual([]);
+    this.#disk = new Map(items);
+    this.#start();
+  }
+
+  restore(): void {
+    const records = this.backUp();
+    this.#disk = new Map();
+    this.#start();
+    for (const record of records) this.tables.load(record as never);
+  }
+
+  backUp(): BackupRecord[] {
+    return [...backupPages(this.items.freeze(this.#openDisk()))].flat().map((line) => JSON.parse(line));
+  }
+
+  namesIn(prefix: string): string[] {
+    return Array.from(this.items.scan(prefix), ([name]) => name);
+  }
+
+  #start(): void {
+    this.items = new StateItems();
+    this.items.reset(this.#openDisk());
+    this.tables = new ActorTables(this.items);
+  }
+
+  #openDisk(): SnapshotReader {
+    const disk = this.#disk;
+    const sorted = [...disk].sort(([a], [b]) => (a < b ? -1 : 1));
+    const reader: Pick<SnapshotReader, 'get' | 'scan' | 'close'> = {
+      get: (name) => disk.get(name),
+      scan: (prefix, from) => sorted.filter(([name]) => name.startsWith(prefix) && name >= from),
+      close() {},
+    };
+    return reader as SnapshotReader;
+  }
 }
 
-it('histories of short and long steps are lists with a limit, also after a restore, and leave nothing behind', () => {
+it('rows and histories are what the owner wrote, after restarts, snapshots and restores, and leave nothing behind', () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 15 }), fc.nat(), (commands, cursor) => {
-      let items = new StateItems();
-      let tables = new ActorTables(items);
-      const model = new Map<string, HistoryEntry[]>();
-      let index = 0;
+      const node = new Node();
+      const rows = new Map<string, ActorRow>();
+      const histories = new Map<string, HistoryEntry[]>();
       for (const one of commands) {
-        if (one === 'restore') {
-          const records = backupOf(items);
-          items = new StateItems();
-          tables = new ActorTables(items);
-          for (const record of records) tables.load(record as never);
-        } else if (!('steps' in one)) {
-          tables.apply({ name: one.actor, timeMs: 0, row: null }, ++index);
-          model.delete(one.actor);
+        if (typeof one === 'string') node[one]();
+        else if (!('writes' in one)) {
+          node.tables.apply({ name: one.actor, timeMs: 0, row: null }, ++node.index);
+          rows.delete(one.actor);
+          histories.delete(one.actor);
         } else {
-          for (const size of one.steps) {
-            const row = rowOf(`${++index}`.padEnd(size === 'long' ? 500 : 0));
-            tables.apply(
-              { name: one.actor, timeMs: 0, row, emitted: '[]', step: { cause: 'c', limit: one.limit } },
-              index,
+          const { actor: name, limit } = one;
+          for (const { view, details, event: cause } of one.writes) {
+            const before = rows.get(name);
+            const context = before?.view.slice(HEAD.length, -2) ?? '';
+            const row = rowOf(
+              cause === null ? context : editText(context, view),
+              fieldsOf(name, details.seed) + editText(before?.details.split('"data":').at(-1) ?? '', details),
             );
+            expect(node.commit(name, before, row, cause === null ? undefined : { cause, limit })).toEqual(
+              row,
+            );
+            rows.set(name, row);
+            if (cause === null) continue;
             const all = [
-              ...(model.get(one.actor) ?? []),
-              { index, step: { cause: 'c', view: row.view, emitted: '[]' } },
+              ...(histories.get(name) ?? []),
+              { index: node.index, step: { cause, view: row.view, emitted: '[]' } },
             ];
-            model.set(one.actor, all.slice(Math.max(0, all.length - one.limit)));
+            histories.set(name, all.slice(Math.max(0, all.length - limit)));
           }
         }
       }
-      const records = backupOf(items);
+      const records = node.backUp();
       for (const name of NAMES) {
-        const steps = model.get(name) ?? [];
-        for (const after of [0, cursor % (index + 1)])
-          expect([...tables.history(name, after).steps()]).toEqual(steps.filter((one) => one.index > after));
-        const saved = records.flatMap((one) => ('history' in one && one.history === name ? one.index : []));
-        expect(saved.sort((a, b) => a - b)).toEqual(steps.map((one) => one.index));
+        const steps = histories.get(name) ?? [];
+        expect(node.tables.get(name)?.row).toEqual(rows.get(name));
+        for (const after of [0, cursor % (node.index + 1)])
+          expect([...node.tables.history(name, after).steps()]).toEqual(
+            steps.filter((one) => one.index > after),
+          );
+        const saved = records.flatMap((one) => ('history' in one && one.history === name ? one : []));
+        expect(saved.sort((a, b) => a.index - b.index).map(({ step }) => step[1])).toEqual(
+          steps.map(({ step }) => step.view),
+        );
       }
-      expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
-      for (const name of NAMES) tables.apply({ name, timeMs: 0, row: null }, ++index);
-      expect([...items.scan('')].filter(([name]) => !name.startsWith('deleted/'))).toEqual([]);
+      node.snapshot();
+      for (const name of NAMES) node.tables.apply({ name, timeMs: 0, row: null }, ++node.index);
+      expect(node.namesIn('').filter((name) => !name.startsWith('deleted/'))).toEqual([]);
     }),
+    { numRuns: 100 * MORE },
   );
+});
+
+/** Runs an actor with 20 kB whose steps each add a line of 50 characters at the front. */
+function growOrder(node: Node, steps: number, limit: number): void {
+  let before: ActorRow | undefined;
+  let context = editText('', { kind: 'replace', at: 0, length: 20_000, seed: 1 });
+  for (let seed = 0; seed < steps; seed += 1) {
+    context = editText(context, { kind: 'insert', at: 0, length: 50, seed });
+    node.commit('t/a', before, rowOf(context), { cause: 'c', limit });
+    before = rowOf(context);
+  }
+}
+
+it('a history takes a fraction of its states, and keeps only the bases that its steps need', () => {
+  const [long, short] = [new Node(), new Node()];
+  growOrder(long, 100, 100);
+  expect(JSON.stringify([...long.items.scan('')]).length).toBeLessThan((100 * 20_000) / 10);
+  expect(long.namesIn('bases/')).toEqual([0, 1, 2, 3].map((base) => `bases/t/a/${base}`));
+  growOrder(short, 110, 10);
+  expect(short.namesIn('bases/')).toEqual(['bases/t/a/3']);
+});
+
+it('a state that is rebuilt from a wrong base is reported as damage', () => {
+  const node = new Node();
+  const reported: string[] = [];
+  node.items.onDamage = ({ text }) => reported.push(text);
+  growOrder(node, 2, 100);
+  const [revision, base] = node.items.get<[number, string]>('bases/t/a/0') as [number, string];
+  node.items.set('bases/t/a/0', [revision, base.replace('active', 'paused')]);
+  expect(() => node.tables.get('t/a')).toThrow('wrong checksum');
+  expect(() => [...node.tables.history('t/a', 1).steps()]).toThrow('wrong checksum');
+  expect(() => node.backUp()).toThrow('wrong checksum');
+  expect(reported[0]).toMatch(/^the text rebuilt from "bases\/t\/a\/0" has a wrong checksum/);
 });
 
 it('a restored history goes on in blocks, and eight short steps make one item', () => {

@@ -46,3 +46,9 @@ export const inbox = createMachine({
   initial: 'empty',
   states: { empty: { on: { NOTE: 'noted' } }, noted: {} },
 });
+
+export const draft = createMachine({
+  id: 'draft',
+  context: { n: 0, at: new Date(0), text: 'long '.repeat(500) },
+  on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+});

@@ -33,6 +33,29 @@ it('only the leader runs the machine, so other code on other nodes and a restart
   expect([ran, cluster.stored('a')]).toMatchObject([[leader.name], all(Number(leader.name[1]))]);
 });
 
+it('the log carries the changes of a long state, and the whole state only when they outweigh it', async () => {
+  const machine = createMachine({
+    context: { n: 0, text: 'long '.repeat(400) },
+    on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+  });
+  const cluster = await started(() => machine);
+  const wholeAt: number[] = [];
+  let count = 0;
+  cluster.leader.node?.applied.subscribe(({ entries }) => {
+    for (const { op } of entries) {
+      if (op?.type !== 'commit') continue;
+      count += 1;
+      if (JSON.stringify(op).length > 500) wholeAt.push(count);
+    }
+  });
+  for (let burst = 0; burst < 10; burst += 1) {
+    for (let event = 0; event < 10; event += 1) cluster.begin(ADD);
+    await cluster.run(100);
+  }
+  await cluster.restart();
+  expect([wholeAt, cluster.stored('a')]).toMatchObject([[1, 61], all(100)]);
+});
+
 it('a leader that is cut off answers nothing, and its steps are gone', async () => {
   const cluster = await started(() => counter(1));
   const once = { clientId: 'k', number: 0, ackedBelow: 0 };
