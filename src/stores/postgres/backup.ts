@@ -16,6 +16,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
+import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Worker } from './worker.ts';
 
 /**
@@ -67,14 +68,13 @@ export function backupStore(database: Database, worker: Pick<Worker, 'requireLea
 async function* readPages(query: Query): AsyncGenerator<readonly string[], void> {
   /**
    * Yields the results of a query as pages of backup records: all small rows first, then all large rows.
-   * @param texts the text columns whose combined size determines whether a row is large
+   * @param bytes the SQL expression for the size of a row
    */
   async function* all<Row>(
     select: string,
-    texts: readonly string[],
+    bytes: string,
     toRecords: (row: Row) => BackupRecord | readonly BackupRecord[],
   ) {
-    const bytes = [0, ...texts.map((text) => `octet_length(${text})`)].join(' + ');
     for (const [is, count] of [
       ['<=', PAGE_ROWS.small],
       ['>', PAGE_ROWS.large],
@@ -88,16 +88,21 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
       await query('close found');
     }
   }
-  yield* all<ActorColumns>('select * from $schema.actor_rows', ['view', 'details'], (columns) => ({
-    actor: fromText(columns.name),
-    index: columns.index,
-    since: columns.since_ms,
-    steps: [columns.first_step, columns.next_step],
-    row: encodeRow(decodeRowColumns(columns)),
-  }));
+  yield* all<ActorColumns>(
+    'select * from $schema.actor_rows',
+    'octet_length(view) + octet_length(details)',
+    (columns) => ({
+      actor: fromText(columns.name),
+      index: columns.index,
+      since: columns.since_ms,
+      steps: [columns.first_step, columns.next_step],
+      row: encodeRow(decodeRowColumns(columns)),
+    }),
+  );
   yield* all<{ name: string; number: number; index: number; before: number } & StoredStep>(
-    'select s.* from $schema.steps s join $schema.actor_rows a using (name) where s.index >= a.born and s.number >= a.first_step',
-    ['cause', 'view', 'emitted'],
+    `select s.name, s.number, s.index, s.before, s.cause, s.emitted, ${WHOLE_VIEW} as view, ${VIEW_BYTES} as view_bytes
+     from $schema.steps s join $schema.actor_rows a using (name) where s.index >= a.born and s.number >= a.first_step`,
+    'octet_length(cause) + view_bytes + octet_length(emitted)',
     ({ name, number, index, before, ...step }) => ({
       history: fromText(name),
       number,
@@ -110,7 +115,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
   // number (`place`) preserves the order of the messages.
   yield* all<{ message: string; is_undelivered: boolean; place: number }>(
     'select message, is_undelivered, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
-    ['message'],
+    'octet_length(message)',
     ({ message, is_undelivered: isUndelivered, place }) => ({
       message: { ...JSON.parse(message), ...(isUndelivered && { isUndelivered }) },
       index: 0,
@@ -128,7 +133,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
          filter (where number >= 0), '[]') as results,
        greatest(0, ceil(1000 * extract(epoch from max(expires_at) - now()))) as retention_ms
      from $schema.requests group by key`,
-    [],
+    '0',
     ({ series, floor, results, retention_ms: retentionMs }) =>
       encodeClientRecords(
         fromText(series),

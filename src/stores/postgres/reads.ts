@@ -34,6 +34,7 @@ import {
   partitionOf,
   toText,
 } from './rows.ts';
+import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Topology } from './worker.ts';
 
 type Reads = Pick<
@@ -89,9 +90,10 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         emitted: string;
       };
       const rows = await query<Row>(
-        `select a.index as latest, s.index, s.before, s.cause, s.view, s.emitted from $schema.actor_rows a left join lateral (
-           select *, ${earlier('octet_length(cause) + octet_length(view) + octet_length(emitted)', 'index')} as earlier
-           from $schema.steps where name = a.name and index > $2 and index >= a.born and number >= a.first_step
+        `select a.index as latest, s.index, s.before, s.cause, ${WHOLE_VIEW} as view, s.emitted
+         from $schema.actor_rows a left join lateral (
+           select *, ${earlier(`octet_length(cause) + ${VIEW_BYTES} + octet_length(emitted)`, 'index')} as earlier
+           from $schema.steps s where name = a.name and index > $2 and index >= a.born and number >= a.first_step
            order by index limit $3) s on s.earlier <= ${PAGE_CHARACTERS}
          where a.name = $1 order by s.index`,
         toText(nameOf(type, id)),

@@ -22,6 +22,7 @@ import { diffEntries } from '../../protocol/index-entries.ts';
 import { groupKey, isSameSummary, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
+import { type Base, extendBase, formatDelta } from './step-views.ts';
 
 /** Converts between in-memory actor data and the rows of the tables defined in schema.ts. */
 
@@ -79,6 +80,7 @@ export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly summary: ActorSummary;
   readonly key: string;
+  readonly base?: Base | undefined;
 };
 
 /** A row of `actor_rows`. */
@@ -279,7 +281,7 @@ export class Writes {
   }
 
   #advance(
-    { name, timeMs, emitted, step }: ActorChange,
+    { name, timeMs, delta, emitted, step }: ActorChange,
     row: ActorRow,
     own: number,
     before: PostgresActor | null,
@@ -289,22 +291,31 @@ export class Writes {
     const summary = isAlike ? was : now;
     const key = isAlike ? (before as PostgresActor).key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
+    let base = before?.base;
     if (step !== undefined) {
       const { cause, limit } = step;
       if (was?.value !== summary.value) sinceMs = Math.ceil(timeMs);
-      this.#step(name, own, nextStep++, before?.index ?? 0, {
-        cause,
-        view: row.view,
-        emitted: emitted ?? '[]',
-      });
+      const number = nextStep++;
       // To save database writes, do not delete an old history row on every step. Delete them in batches instead, each a
       // quarter of the maximum history length.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;
-    }
+      // A base serves less than one such batch. So the history still has it, and it is deleted at most one batch late.
+      if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
+        base = extendBase(base, before.row.view, delta.view);
+      else base = { index: own, number, delta: null, weight: 0 };
+      this.#step(
+        name,
+        own,
+        number,
+        before?.index ?? 0,
+        { cause, view: row.view, emitted: emitted ?? '[]' },
+        base,
+      );
+    } else if (row.view !== before?.row.view) base = undefined;
     if (emitted !== undefined) index = own;
-    return { row, index, sinceMs, firstStep, nextStep, born, summary, key };
+    return { row, index, sinceMs, firstStep, nextStep, born, summary, key, base };
   }
 
   #delete(name: string, index: number, before: PostgresActor): null {
@@ -341,8 +352,12 @@ export class Writes {
     number: number,
     before: number,
     { cause, view, emitted }: StoredStep,
+    base?: Base,
   ): void {
-    this.#steps.push(toText(name), index, number, before, toText(cause), toText(view), toText(emitted));
+    this.#steps.push(toText(name), index, number, before, toText(cause));
+    // A view is JSON from `JSON.stringify`, so `toText` leaves it as it is, and the offsets of a delta hold.
+    if (base?.delta == null) this.#steps.push(toText(view), toText(emitted), null, null);
+    else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
   }
 
   /**

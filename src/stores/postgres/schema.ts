@@ -46,6 +46,12 @@ export function mayBeCut(texts: readonly string[]): boolean {
   return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
 }
 
+/** The SQL expression for the whole view of the row `s` of the table `steps`. */
+export const WHOLE_VIEW = `case when s.base is null then s.view else $schema.apply_delta(
+  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end`;
+/** The same for the approximate size of that view. It rebuilds nothing. */
+export const VIEW_BYTES = 'coalesce(s.length, octet_length(s.view))';
+
 const TABLES = `
 create table store (
   is_one boolean primary key default true check (is_one),
@@ -154,6 +160,10 @@ create table steps (
   cause text not null,
   view text not null,
   emitted text not null,
+  -- Unless base is null, view is a delta from the view of the step with that index, and the whole view has about this
+  -- length. See step-views.ts.
+  base bigint,
+  length int,
   primary key (name, index)
 );
 
@@ -405,8 +415,8 @@ begin
   end if;
   if new_steps is not null then
     fields := ${split('new_steps')};
-    insert into steps (name, index, number, before, cause, view, emitted)
-    ${selectRows('?, ?::bigint, ?::bigint, ?::bigint, ?, ?, ?')};
+    insert into steps (name, index, number, before, cause, view, emitted, base, length)
+    ${selectRows("?, ?::bigint, ?::bigint, ?::bigint, ?, ?, ?, nullif(?, '')::bigint, nullif(?, '')::int")};
   end if;
   if old_steps is not null then
     fields := ${split('old_steps')};
@@ -582,6 +592,7 @@ end $$;
 create function sweep(floor_keys text[], floor_series text[], floors bigint[], most int) returns boolean ${WRITES} as $$
 declare
   old garbage;
+  oldest_base bigint;
   swept int := 0;
   expired int;
   cancelled tid[];
@@ -601,7 +612,9 @@ begin
   loop
     swept := swept + 1;
     if old.first_step is not null then
-      delete from steps where name = old.name and index <= old.index and number between 0 and old.first_step - 1;
+      -- The base of a remaining step stays, and so do the steps in between, because a stream must find no gap.
+      select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
+      delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
     else
       delete from steps where name = old.name and index = old.index;
       update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
@@ -625,6 +638,21 @@ end $$;
 `;
 
 const QUERIES = `
+-- Rebuilds a view. The delta has eight digits of the view's SHA-256, and a JSON list of literal texts and byte ranges.
+create function apply_delta(base text, delta text) returns text language plpgsql stable as $$
+declare
+  source bytea := convert_to(base, 'UTF8');
+  built bytea;
+begin
+  select string_agg(case json_typeof(piece) when 'string' then convert_to(piece #>> '{}', 'UTF8')
+      else substr(source, (piece ->> 0)::int + 1, (piece ->> 1)::int - (piece ->> 0)::int) end, '' order by place)
+    into built from json_array_elements(substr(delta, 9)::json) with ordinality p (piece, place);
+  if left(encode(sha256(built), 'hex'), 8) is distinct from left(delta, 8) then
+    raise 'a step of a history is damaged: its rebuilt state has a wrong checksum' using errcode = 'XX001';
+  end if;
+  return convert_from(built, 'UTF8');
+end $$;
+
 -- Raises an error unless this very server has granted the lease of the session, and no restore is under way. Every read
 -- calls this within its own snapshot, because one connection of a worker may lead to another server than the others.
 create function is_serving(own text) returns boolean ${READS} as $$ begin
@@ -694,9 +722,9 @@ declare
   bytes int := 0;
 begin
   for place, index, before, view, emitted in
-    select w.place, s.index, greatest(s.before, (select floor from store where is_one)), s.view, s.emitted
+    select w.place, s.index, greatest(s.before, (select floor from store where is_one)), ${WHOLE_VIEW}, s.emitted
     from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
-      select s.*, sum(octet_length(s.view) + octet_length(s.emitted)) over (
+      select s.*, sum(${VIEW_BYTES} + octet_length(s.emitted)) over (
         order by s.index rows between unbounded preceding and 1 preceding) earlier
       from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
     where coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
@@ -736,7 +764,7 @@ create view history as
     substr(name, strpos(name, '/') + 1) as id,
     s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
-  from steps s join actor_rows a using (name), as_jsonb(s.view) snapshot, as_jsonb('{' || s.cause || '}') step
+  from steps s join actor_rows a using (name), as_jsonb(${WHOLE_VIEW}) snapshot, as_jsonb('{' || s.cause || '}') step
   where s.index >= a.born and s.number >= a.first_step;
 
 create view waiting_events as

@@ -26,6 +26,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
+import { WHOLE_VIEW } from './schema.ts';
 import type { Session } from './session.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
@@ -561,7 +562,7 @@ export class PostgresStore implements ActorStore {
    */
   async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
-    const text = 'select view from $schema.steps where name = $1 and index = $2';
+    const text = `select ${WHOLE_VIEW} as view from $schema.steps s where name = $1 and index = $2`;
     const [step] = await this.#session.retry(() =>
       this.#session.query<{ view: string }>(text, [toText(name), index]),
     );

@@ -22,6 +22,7 @@ import type { WorkerEvent } from '../../../src/stores/postgres/worker.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
 import { SOAK } from '../../support/more.ts';
 import { hasPgBouncer, hasPostgres, newSchema, startPgBouncer, sweep } from '../../support/postgres.ts';
+import { editText, textEdit } from '../../support/text-edits.ts';
 import { register } from './machines.ts';
 import { DatabaseProxy } from './proxy.ts';
 import { ACTORS, captured, connected, PATIENT, range, worker, workers, write } from './workers.ts';
@@ -212,6 +213,48 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     expect(await sql('select id, cause, event, time from $schema.history')).toEqual([
       { id: 'a/b', cause: 'send', event: write({ total: 5 }), time: expect.any(Date) },
     ]);
+  });
+
+  it('stores the changes of long states, and shows whole states in histories, streams, SQL and backups', async () => {
+    const long = createMachine({ ...(register.config as object), meta: { history: 22 } });
+    const { ask, sql, store, storeSchema } = await workers(1, { long });
+    const values = [editText('', { kind: 'replace', at: 0, length: 3000, seed: 1 })];
+    for (const edit of fc.sample(textEdit, { seed: 1, numRuns: 60 }))
+      values.push(
+        editText(values.at(-1) as string, {
+          ...edit,
+          kind: edit.kind === 'replace' ? 'move' : edit.kind,
+          length: 30,
+        }),
+      );
+    const send = (position: number) =>
+      ask('POST', '/actors/long/a', write(values[position]), { 'idempotency-key': `k${position}` });
+    for (const position of values.keys()) await send(position);
+    await sweep(storeSchema);
+    const kept = values.slice(-22).map((value) => ({ context: { value } }));
+    const [{ whole, steps }] = await sql(
+      'select count(*) - count(base) as whole, count(*) as steps from $schema.steps',
+    );
+    expect([Number(whole) <= 7, Number(steps) <= 33]).toEqual([true, true]);
+    const { items } = (await ask('GET', '/actors/long/a/history')).body;
+    expect(items).toMatchObject(kept);
+    expect(await sql('select context from $schema.history order by index')).toEqual(kept);
+    expect((await send(values.length - 2)).body).toMatchObject(kept[20] as object);
+    const streamed = await sql(`select view from $schema.next_steps('{long/a}', '{${items[0].index - 1}}')`);
+    expect(streamed.map(({ view }) => JSON.parse(view))).toMatchObject(kept);
+    const saved: { context: unknown }[] = [];
+    const [session] = await sql('select session as id from $schema.sessions where ended_at is null');
+    await backupStore(connected(store, storeSchema), { requireLease: async () => session }).backup(
+      async (_header, pages) => {
+        for await (const page of pages)
+          for (const { step, number } of page.map((line) => JSON.parse(line)))
+            if (step) saved[number] = JSON.parse(step[1]);
+      },
+    );
+    expect(saved.slice(-22)).toMatchObject(kept);
+    await sql("update $schema.steps set view = replace(view, 'active', 'paused') where base is null");
+    await expect(sql('select context from $schema.history')).rejects.toThrow('wrong checksum');
+    expect((await ask('GET', '/actors/long/a/history')).status).toBe(503);
   });
 
   it('keeps its tables from growing', async () => {
