@@ -11,19 +11,24 @@ import { parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:peers -- [options]
 
-Measures the build in dist/ beside its peers, on Linux, in about five minutes. All servers have their default settings
+Measures the build in dist/ beside its peers, on Linux, in about ten minutes. All servers have their default settings
 and sync every write. 64 clients raise counters, and the counters must add up. The last table has the ratios and their
 targets. The exit code is 1 if a request or a part has failed.
 
-  keys           writes on 3 nodes: over 64 sockets, through actorum/client, and at a fixed rate
-  etcd           the same over gRPC: 64 sockets, one socket, and a fixed rate
-  actors-1       events on 1 node: with the client's numbered idempotency keys, for one actor, and with unique keys
-  actors-3       the same on 3 nodes; also through actorum/client, at a fixed rate, and for orders with a context of 2 kB
-  row-per-actor  XState, Fastify and a PostgreSQL row per actor, with idempotency keys; also at a fixed rate
-  postgres       as actors-3 on one worker of "serve --store", without actorum/client
-  workers        a machine that computes 1 ms per event, on one worker and on two
-  failover       how long writes stop after a kill -9 of the leader
-  etcd-failover  the same for etcd
+  keys               writes on 3 nodes: over 64 sockets, through actorum/client, and at a fixed rate
+  etcd               the same over gRPC: 64 sockets, one socket, and a fixed rate
+  actors-1           events on 1 node: with the client's numbered idempotency keys, for one actor, and with unique keys
+  actors-3           the same on 3 nodes; also through actorum/client, at a fixed rate, and for orders of 2 kB
+  row-per-actor      XState, Fastify and a PostgreSQL row per actor, with idempotency keys; also at a fixed rate
+  postgres           as actors-3 on one worker of "serve --store", without actorum/client
+  contexts-3         unique keys on 3 nodes, with contexts of 2 kB (also at a fixed rate), of 20 kB, and of 2 kB that
+                     each step rewrites. The last two have a fifth of the actors
+  contexts-row       the same for the row per actor
+  contexts-postgres  the same on one worker
+  uncached           20 times as many actors of 2 kB on 3 nodes
+  workers            a machine that computes 1 ms per event, on one worker and on two
+  failover           how long writes stop after a kill -9 of the leader
+  etcd-failover      the same for etcd
 
 etcd and PostgreSQL are found on PATH, and PostgreSQL also in /usr/lib/postgresql. The parts of a missing one are left
 out. The data is in TMPDIR, which must be on a disk.

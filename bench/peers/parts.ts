@@ -198,6 +198,48 @@ async function rowPerActor(bench: Bench): Promise<void> {
   bench.check(counters.problemWith(await valuesOfActors(url, counters)));
 }
 
+/** Counters with the contexts of contexts.ts, and unique idempotency keys. */
+async function contextRows(bench: Bench, name: string, urlOf: () => Promise<string>): Promise<void> {
+  const { count, rate } = bench.settings;
+  const fewer = Math.max(100, Math.round(count / 5));
+  for (const [type, actors] of [
+    ['medium', count],
+    ['large', fewer],
+    ['rewritten', fewer],
+  ] as const) {
+    const counters = new Counters(actors);
+    const senders = async () => eventSenders([await urlOf()], counters, { type, keys: 'unique' });
+    const warmUp = type === 'medium' ? 'processes' : 'code';
+    await bench.measure(name, WHAT[type], senders(), { creates: counters, warmUp });
+    if (type === 'medium') await bench.measure(name, WHAT.mediumAtRate, senders(), { rate });
+    bench.check(counters.problemWith(await valuesOfActors(await urlOf(), counters, type)));
+  }
+}
+
+async function contextsOnNodes(bench: Bench): Promise<void> {
+  const cluster = await bench.system.actorum(3, 'actors');
+  await contextRows(bench, WHAT.threeNodes, async () => (await cluster.leader()).url);
+}
+
+async function contextsInRows(bench: Bench): Promise<void> {
+  const url = await bench.system.rowPerActor();
+  await contextRows(bench, WHAT.rowPerActor, async () => url);
+}
+
+async function contextsOnPostgres(bench: Bench): Promise<void> {
+  const url = await bench.system.worker();
+  await contextRows(bench, WHAT.oneWorker, async () => url);
+}
+
+/** So many actors that nearly each event reads its actor from the disk. */
+async function uncached(bench: Bench): Promise<void> {
+  const counters = new Counters(20 * bench.settings.count);
+  const cluster = await bench.system.actorum(3, 'actors');
+  const senders = eventSenders([(await cluster.leader()).url], counters, { type: 'medium', keys: 'unique' });
+  await bench.measure(WHAT.threeNodes, WHAT.uncached, senders, { creates: counters });
+  bench.check(counters.problemWith(await valuesOfActors((await cluster.leader()).url, counters, 'medium')));
+}
+
 async function workers(bench: Bench): Promise<void> {
   // One worker would need ten seconds to create 10,000.
   const counters = new Counters(Math.min(bench.settings.count, 1000));
@@ -252,6 +294,10 @@ export const PARTS = {
   'actors-3': { run: threeNodes },
   'row-per-actor': { needs: 'PostgreSQL', run: rowPerActor },
   postgres: { needs: 'PostgreSQL', run: postgres },
+  'contexts-3': { run: contextsOnNodes },
+  'contexts-row': { needs: 'PostgreSQL', run: contextsInRows },
+  'contexts-postgres': { needs: 'PostgreSQL', run: contextsOnPostgres },
+  uncached: { run: uncached },
   workers: { needs: 'PostgreSQL', run: workers },
   failover: { run: async (bench) => failover(bench, WHAT.keys, await bench.system.actorum(3, 'keys'), PUT) },
   'etcd-failover': {

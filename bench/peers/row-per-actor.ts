@@ -2,8 +2,17 @@
 // statements and one commit, with optimistic locking and an idempotency key. There is no history, and there are no timers.
 import Fastify from 'fastify';
 import pg from 'pg';
-import { type EventFrom, initialTransition, type SnapshotFrom, transition } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  initialTransition,
+  transition,
+} from 'xstate';
+import { large, medium, rewritten } from './contexts.ts';
 import { counter } from './counters.ts';
+
+const MACHINES: Record<string, AnyStateMachine> = { counter, medium, large, rewritten };
 
 const [port, connectionString] = process.argv.slice(2);
 const pool = new pg.Pool({ connectionString, max: 16, idleTimeoutMillis: 0 });
@@ -24,18 +33,21 @@ const commit = prepared(
    insert into answers select $4, snapshot from step`,
 );
 const UNIQUE_VIOLATION = '23505';
-const persisted = ({ value, context, status }: SnapshotFrom<typeof counter>) => ({ value, context, status });
+const persisted = ({ value, context, status }: AnyMachineSnapshot) => ({ value, context, status });
 
-async function send(id: string, event: EventFrom<typeof counter>, key: unknown): Promise<unknown> {
+type Actor = { type: string; id: string };
+
+async function send({ type, id }: Actor, event: AnyEventObject, key: unknown): Promise<unknown> {
+  const [name, machine] = [`${type}/${id}`, MACHINES[type] as AnyStateMachine];
   for (;;) {
-    const [row] = (await read(id)).rows;
+    const [row] = (await read(name)).rows;
     if (row === undefined) {
-      await create(id, persisted(initialTransition(counter, { id })[0]));
+      await create(name, persisted(initialTransition(machine, { id })[0]));
       continue;
     }
-    const next = persisted(transition(counter, counter.resolveState(row.snapshot), event)[0]);
+    const next = persisted(transition(machine, machine.resolveState(row.snapshot), event)[0]);
     try {
-      if ((await commit(id, row.version, next, key)).rowCount === 1) return next;
+      if ((await commit(name, row.version, next, key)).rowCount === 1) return next;
     } catch (error) {
       if ((error as pg.DatabaseError).code !== UNIQUE_VIOLATION) throw error;
       return (await readAnswer(key)).rows[0].snapshot;
@@ -43,11 +55,14 @@ async function send(id: string, event: EventFrom<typeof counter>, key: unknown):
   }
 }
 
-type Route = { Params: { id: string }; Body: EventFrom<typeof counter> };
+type Route = { Params: Actor; Body: AnyEventObject };
 await Fastify()
   .get('/ready', async () => ({}))
-  .get<Route>('/actors/counter/:id', async ({ params }) => (await read(params.id)).rows[0].snapshot)
-  .post<Route>('/actors/counter/:id', ({ params, body, headers }) =>
-    send(params.id, body, headers['idempotency-key']),
+  .get<Route>(
+    '/actors/:type/:id',
+    async ({ params: { type, id } }) => (await read(`${type}/${id}`)).rows[0].snapshot,
+  )
+  .post<Route>('/actors/:type/:id', ({ params, body, headers }) =>
+    send(params, body, headers['idempotency-key']),
   )
   .listen({ host: '127.0.0.1', port: Number(port) });

@@ -10,11 +10,11 @@ import { measureMemory } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
 import { bundleOf, NODE_FLAGS } from '../bundle.ts';
-import { cpuMsOf, familyCpuMsOf } from '../cpu.ts';
+import { familyCpuMsOf } from '../cpu.ts';
 
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 export const PROGRAM = pathOf('../../dist/actorum.js');
-const MACHINES = ['--actors', pathOf('counters.ts'), '--actors', pathOf('order.ts')];
+const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts'].flatMap((file) => ['--actors', pathOf(file)]);
 const PATIENCE_MS = 60_000;
 
 /** GET, or POST if there is a body. @throws Error unless the answer is 2xx */
@@ -111,11 +111,11 @@ export class System {
     return url;
   }
 
-  /** The CPU time so far, in milliseconds: of all servers but the database, and of that. */
+  /** The CPU time so far, in milliseconds: of the database, and of all other servers with their executors. */
   cpuMs(): { readonly nodes: number; readonly database: number | null } {
     const file = this.#database && join(this.#database.folder, 'postmaster.pid');
     return {
-      nodes: cpuMsOf(this.#pids()) ?? Number.NaN,
+      nodes: this.#pids().reduce((sum, pid) => sum + familyCpuMsOf(pid), 0),
       database: file === null ? null : familyCpuMsOf(Number.parseInt(readFileSync(file, 'utf8'), 10)),
     };
   }

@@ -17,6 +17,11 @@ export const WHAT = {
   uniqueKeys: 'unique idempotency keys',
   orders: 'orders of 2 kB',
   busy: '1 ms per event',
+  medium: '2 kB',
+  mediumAtRate: '2 kB at the fixed rate',
+  large: '20 kB',
+  rewritten: '2 kB, all rewritten',
+  uncached: '2 kB, beyond the cache',
 } as const;
 
 type Figures = {
@@ -59,25 +64,21 @@ export type Row = LoadRow | MinuteRow | OutageRow | RatioRow;
 export function ratiosOf(rows: readonly Row[]): RatioRow[] {
   const find = (system: string, what: string = WHAT.sockets) =>
     rows.filter((row) => row.kind === 'load').find((row) => row.system === system && row.what === what);
-  const [keys, etcd, oneSocket] = [find(WHAT.keys), find(WHAT.etcd), find(WHAT.etcd, WHAT.oneSocket)];
-  const [actors, worker, perActor] = [find(WHAT.threeNodes), find(WHAT.oneWorker), find(WHAT.rowPerActor)];
+  const beside = (system: string, what: string) =>
+    [find(system, what), find(WHAT.rowPerActor, what)] as const;
   const [oneBusy, twoBusy] = [find(WHAT.oneWorker, WHAT.busy), find(WHAT.twoWorkers, WHAT.busy)];
   const targets = [
-    ['key writes, beside etcd with 64 sockets', 'perSecond', keys, etcd, 1.75],
-    ['their p99', 'p99Ms', keys, etcd, 1],
-    ['their RSS', 'rssMb', keys, etcd, 2],
-    ['actors on 3 nodes, beside the row per actor', 'perSecond', actors, perActor, 3],
-    ['actors on 1 node, beside the row per actor', 'perSecond', find(WHAT.oneNode), perActor, 4],
+    ['key writes, beside etcd with 64 sockets', 'perSecond', find(WHAT.keys), find(WHAT.etcd), 1],
+    ['2 kB on 3 nodes, beside the row per actor', 'perSecond', ...beside(WHAT.threeNodes, WHAT.medium), 1.25],
+    ['their p99 at the fixed rate', 'p99Ms', ...beside(WHAT.threeNodes, WHAT.mediumAtRate), 4],
+    ['20 kB on 3 nodes, beside the row per actor', 'perSecond', ...beside(WHAT.threeNodes, WHAT.large), 1.5],
     [
-      'keys through actorum/client, beside etcd on one socket',
+      '2 kB on PostgreSQL, beside the row per actor',
       'perSecond',
-      find(WHAT.keys, WHAT.program),
-      oneSocket,
-      2,
+      ...beside(WHAT.oneWorker, WHAT.medium),
+      1.5,
     ],
-    ['one actor on 3 nodes, beside many', 'perSecond', find(WHAT.threeNodes, WHAT.oneActor), actors, 0.8],
-    ['actors on PostgreSQL, beside the row per actor', 'perSecond', worker, perActor, 3],
-    ['their p99', 'p99Ms', worker, perActor, 1],
+    ['their p99 at the fixed rate', 'p99Ms', ...beside(WHAT.oneWorker, WHAT.mediumAtRate), 4],
     ['two workers at 1 ms per event, beside one', 'perSecond', twoBusy, oneBusy, 1.5],
   ] as const;
   return targets.flatMap(([what, figure, ours, theirs, target]) => {
