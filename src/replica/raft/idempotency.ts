@@ -159,7 +159,9 @@ export class IdempotencyRecords {
       client.ackedBelow = ackedBelow;
       for (const earlier of results.keys()) if (earlier < ackedBelow) drop(earlier);
     }
-    this.#changed.set(clientId, client);
+    // A plain key has only this result. Buffering thousands of them would stall the node at the next checkpoint.
+    if (isPlainKey(key)) this.#writeClient(clientId, client);
+    else this.#changed.set(clientId, client);
   }
 
   /**
