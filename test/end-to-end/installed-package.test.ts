@@ -203,7 +203,9 @@ describe('the package, installed into an empty project,', () => {
         skipLibCheck: false,
         noEmit: true,
         target: 'es2022',
-        types: [],
+        // A test node has a request listener, so `actorum/testing` needs the types of Node.
+        types: ['node'],
+        typeRoots: [resolve('node_modules/@types')],
       };
       writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['use.ts'] }));
       expect(run('node', TSC)).toEqual({ status: 0, stdout: '', stderr: '' });
