@@ -65,6 +65,8 @@ export type ActorService = {
   findDeletion(type: string, id: string, after: number): Promise<number>;
   /** Returns a random text that all nodes of the cluster know, and no client. It is valid once the store has answered. */
   secret(): string;
+  /** The clock of the actors, in Unix milliseconds, if it is not that of the host. */
+  readonly wallMs?: () => number;
 };
 
 /**

@@ -255,6 +255,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
  * actors that it has already changed.
  */
 function parseSelection(
+  { actors }: Caller,
   { state, status, version, olderThan, retrying }: { readonly [name in (typeof FILTERS)[number]]?: string },
   given: string | null,
 ): { readonly filter: ActorFilter; readonly after: string | null; buildCursor(position: string): string } {
@@ -271,7 +272,7 @@ function parseSelection(
       `after is ${JSON.stringify(given)}; with olderThan it takes the "next" of the previous page`,
     );
   const beforeMs = Math.min(
-    Math.max(0, Math.floor(wallMs() - ageMs)),
+    Math.max(0, Math.floor((actors.wallMs ?? wallMs)() - ageMs)),
     Number(first ?? Number.POSITIVE_INFINITY),
   );
   return {
@@ -319,7 +320,7 @@ async function list(
   const query = parseQuery(request, QUERIES.list);
   const [isCount, isStored] = [parseFlag(query.count, 'count'), parseFlag(query.stored, 'stored')];
   const { limit, after: given } = parsePage(request);
-  const { filter, after, buildCursor } = parseSelection(query, given);
+  const { filter, after, buildCursor } = parseSelection(caller, query, given);
   const selection = await select(caller, isCount ? 'count' : 'list', filter, request);
   if (!isCount) {
     if (isStored) {
@@ -346,7 +347,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const actor = readType(request);
   const query = parseQuery(request, QUERIES.bulk);
   const { limit, after: given } = parsePage(request);
-  const { filter, after, buildCursor } = parseSelection(query, given);
+  const { filter, after, buildCursor } = parseSelection(caller, query, given);
   const selection = await select(caller, 'list', filter, request);
   const body = parseRichBody(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };

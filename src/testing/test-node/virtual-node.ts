@@ -11,6 +11,7 @@ import { createServerCalls } from '../../server/executor/calls.ts';
 import { type HttpServer, openHttp } from '../../server/http.ts';
 import type { ServeOptions } from '../../server/options.ts';
 import { raftBackend } from '../../server/raft-backend.ts';
+import type { OpenBackend } from '../../server/route-context.ts';
 import { logNotice } from '../../server/running-node.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
@@ -82,7 +83,10 @@ export class VirtualNode {
     node.applied.subscribe(() => time.stayBusy());
     const { authorize, ...names } = access;
     const hook = authorize === undefined ? null : createHook(authorize, types.codec);
-    const backend = raftBackend(node);
+    const backend: OpenBackend = (options) => {
+      const opened = raftBackend(node)(options);
+      return { ...opened, actors: { ...opened.actors, wallMs: time.nowMs } };
+    };
     const http = await openHttp({ backend, host: 'localhost', port: null, log: this.#log, hook, ...names });
     this.#started = { node, http };
     await time.settle();

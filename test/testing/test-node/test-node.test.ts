@@ -63,6 +63,16 @@ describe('the clock of a test node', () => {
     expect(Date).toBe(RealDate);
   });
 
+  it('measures the filter olderThan', async () => {
+    const node = await start({ actors: { job: createMachine({}) } });
+    await node.create('job', 'old');
+    await node.advance('3 days');
+    await node.create('job', 'new');
+    await node.advance('1 day');
+    const response = await node.fetch(new Request('http://localhost/actors/job?olderThan=2d'));
+    expect(await response.json()).toMatchObject({ items: [{ id: 'old' }] });
+  });
+
   it('waits for real input, and shows back-offs and retention their times', async () => {
     const times: number[] = [];
     const work = async () => {
