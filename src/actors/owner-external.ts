@@ -1,4 +1,5 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
+import { findJsonFault } from '../protocol/values.ts';
 import { knowsEvent } from './actor-types.ts';
 import type { Returned } from './executor/executor.ts';
 import { isClientEvent, type ValidateCall, type Validation } from './executor/validation.ts';
@@ -54,6 +55,8 @@ export class ExternalValidator {
     const event: unknown = JSON.parse(text);
     if (!isClientEvent(event))
       return { problem: 'an event must be an object with a type, which does not begin with "xstate."' };
+    const fault = findJsonFault(text, event, 'the event');
+    if (fault !== null) return { problem: fault };
     // The step reports an unknown type.
     if (type === undefined) return {};
     if (type.schemas !== null) return null;

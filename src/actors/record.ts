@@ -3,6 +3,7 @@ import type { Resting } from '../../machines/durable/durable-actor.machine.ts';
 import { type Json, withoutTypes } from '../../machines/json.ts';
 import type { ActorView } from '../../machines/operations.ts';
 import { plainText, type Types, withTypes } from '../client/values.ts';
+import { storageFault } from '../protocol/values.ts';
 import type { Indexed } from './indexes.ts';
 import { decodePlain } from './values.ts';
 
@@ -288,10 +289,12 @@ function measure(root: unknown, limit: number): number {
 
 /** Converts an encoded event to plain JSON without running user code. An event that would grow too much keeps its type. */
 export function explainEvent(text: string): string {
-  if (text.startsWith('{')) return text;
-  const event = decodePlain(text) as { readonly type: string } | undefined;
+  const isJson = text.startsWith('{');
+  const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
+  // An external event may be nested too deeply for `JSON.stringify`.
+  if (isJson && storageFault(event) === null) return text;
   const limit = 4 * text.length;
-  if (event !== undefined && measure(event, limit) <= limit) return plainText(event);
+  if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);
   return JSON.stringify({ type: event?.type ?? '', truncated: true });
 }
 

@@ -164,8 +164,22 @@ const ENTRIES = 'entries';
 const SUSPICIOUS = /[\d.]{16}|[eE][-+]?\d{3}/;
 
 /** Whether a JSON text is too short to be nested too deeply, and has only numbers that a double holds. */
-export function isPlainlyStorable(text: string): boolean {
+function isPlainlyStorable(text: string): boolean {
   return text.length <= 2 * MAX_LEVELS && !SUSPICIOUS.test(text);
+}
+
+/**
+ * Explains why a JSON text would not come back unchanged; null if it would.
+ * @param value the parsed text
+ * @param name what the explanation calls the text, such as `the body`
+ */
+export function findJsonFault(text: string, value: unknown, name: string): string | null {
+  if (isPlainlyStorable(text)) return null;
+  const fault = storageFault(value);
+  if (fault !== null) return `${name} must not contain ${fault}`;
+  const literal = inexactNumber(`{"body":{"value":${text}}}`)?.literal;
+  if (literal === undefined) return null;
+  return `the number ${literal.slice(0, 60)} would come back as ${Number(literal)}, because numbers are doubles; send it as a string`;
 }
 
 /** A number that a double cannot hold, and the field of the body that contains it. */

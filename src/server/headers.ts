@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
 import { escapeKey, type IdempotencyKey, isPlainKey } from '../../machines/operations.ts';
 import { malformed } from '../actors/errors.ts';
-import { inexactNumber, isPlainlyStorable, nestsTooDeep, storageFault } from '../protocol/values.ts';
+import { findJsonFault, nestsTooDeep } from '../protocol/values.ts';
 
 /** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
 
@@ -52,16 +52,8 @@ export function parseJsonBody({ body }: FastifyRequest): Json {
   } catch (error) {
     throw malformed(`the body is not JSON: ${(error as Error).message}`);
   }
-  if (isPlainlyStorable(body)) return value as Json;
-  const fault = storageFault(value);
-  if (fault !== null) throw malformed(`the body must not contain ${fault}`);
-  const number = inexactNumber(`{"body":{"value":${body}}}`);
-  if (number !== null) {
-    const literal = number.literal.slice(0, 60);
-    throw malformed(
-      `the number ${literal} would come back as ${Number(number.literal)}, because numbers are doubles; send it as a string`,
-    );
-  }
+  const fault = findJsonFault(body, value, 'the body');
+  if (fault !== null) throw malformed(fault);
   return value as Json;
 }
 

@@ -817,6 +817,7 @@ declare
   problem constant text := case
     when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
     when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
+    when id in ('.', '..') then 'clients remove this id from addresses; choose another one'
     when length(idempotency_key) not between 1 and 255 then 'idempotency_key must be null, or have 1 to 255 characters'
     when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body)) end;
 begin

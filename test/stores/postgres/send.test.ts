@@ -108,6 +108,11 @@ describe.skipIf(!hasPostgres)('send', () => {
       undelivered: kept.map((event) => ({ from: `sql/${role}`, event })),
     });
     expect((await read('x', 'strict'))?.undelivered).toMatchObject([{ event: { n: 'one' } }]);
+    // JSON.parse would round the first two, and JSON.stringify cannot write the third.
+    for (const n of ['9007199254740993', '1e400', '['.repeat(9000) + ']'.repeat(9000), '10.50'])
+      await query(`select $schema.send('a/b', 'exact', '{"type": "NOTE", "n": ${n}}')`);
+    await expectSeen('exact', [10.5]);
+    expect((await read('exact'))?.undelivered).toMatchObject([{}, {}, { event: { truncated: true } }]);
     await send('typo', 'x', { type: 'NOTE' });
     const discard = async () => (await ask('POST', '/actors/typo/x/discard', {})).status;
     await expect.poll(discard, PATIENT).toBe(200);
@@ -117,6 +122,7 @@ describe.skipIf(!hasPostgres)('send', () => {
 
     await expect(send(null, 'x', {})).rejects.toThrow('type must have 1 to 511 bytes');
     await expect(send('a/b', '', {})).rejects.toThrow('id must have');
+    await expect(send('a/b', '..', {})).rejects.toThrow('choose another one');
     await expect(send('a/b', 'x', {}, '')).rejects.toThrow('idempotency_key must');
     await expect(send('a/b', 'x', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     await expect(query('select from $schema.outbox')).rejects.toMatchObject({ code: '42501' });
