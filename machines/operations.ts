@@ -82,6 +82,8 @@ export type ActorOperation = Change &
   OfActor & {
     /** The span of the request, as in W3C Trace Context. */
     readonly traceparent?: string;
+    /** A hash of the event or input as the caller gave it. If set, it decides whether a request repeats an earlier one. */
+    readonly payloadHash?: number;
   } & (
     | { readonly type: 'send'; readonly event: string }
     | { readonly type: 'create'; readonly input?: string }

@@ -87,7 +87,7 @@ export class Deduplicator {
     this.#host.submit(name, op, {
       idempotencyKey,
       plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
-      hash: hash(0, `${op.type} ${ifIndex} ${name} ${getPayload(op)}`),
+      hash: hash(0, `${op.type} ${ifIndex} ${name} ${op.payloadHash ?? getPayload(op)}`),
       ifIndex,
       startByMs,
       storedResult: null,

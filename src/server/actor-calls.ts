@@ -1,9 +1,11 @@
 import type { AnyEventObject } from 'xstate';
+import { canonical } from '../../machines/json.ts';
 import {
   type ActorOperation,
   decodeIdempotencyKey,
   ERROR,
   encodeIdempotencyKey,
+  isPlainKey,
 } from '../../machines/operations.ts';
 import { traceRequest } from '../actors/actor-monitor.ts';
 import type { ActorService } from '../actors/actor-service.ts';
@@ -14,6 +16,7 @@ import { buildUnknownEventError } from '../actors/reads.ts';
 import { answerText, nameOf } from '../actors/record.ts';
 import type { Issue } from '../actors/schemas.ts';
 import { isFields } from '../protocol/values.ts';
+import { hash } from '../util/hash.ts';
 import type { Question } from './authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from './disclosure.ts';
 import { callExecutor } from './executor/calls.ts';
@@ -76,6 +79,8 @@ export async function callActor(
           call.once === undefined ? null : decodeIdempotencyKey(call.once),
         )
       : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
+  if (call.once !== undefined && (parsed !== null || isPlainKey(decodeIdempotencyKey(call.once))))
+    Object.assign(op, { payloadHash: hashPayload(encoded ?? '') });
   const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
     actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
   );
@@ -83,6 +88,14 @@ export async function callActor(
   if (index === null || outcome.type === 'error') throw await showRefusal(read, failure(outcome));
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
+}
+
+/**
+ * Hashes an encoded event or input before its schema has parsed it. A schema may add another default to each repetition,
+ * and a sender of webhooks may write the fields in another order.
+ */
+function hashPayload(text: string): number {
+  return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
 }
 
 /** Discards the dead letters of an actor whose type the code lacks. */

@@ -116,7 +116,7 @@ export function parseIdempotencyHeaders({ headers }: FastifyRequest): Idempotenc
  * @see parseIdempotencyHeaders
  */
 export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = null): IdempotencyKey {
-  if (typeof name !== 'string' || name === '' || name.length > IDEMPOTENCY_KEY_LIMIT) {
+  if (typeof name !== 'string' || name === '' || countCharacters(name) > IDEMPOTENCY_KEY_LIMIT) {
     throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
   }
   if (ackedBelow === null) return { clientId: escapeKey(name), number: 0, ackedBelow: 0 };
@@ -126,6 +126,11 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
     throw malformed('with Idempotency-Floor: N, Idempotency-Key must be a name, a dash and a number from N');
   }
   return { clientId: name.slice(0, cut), number: Number(digits), ackedBelow };
+}
+
+/** The length that an idempotency key had before `escapeKey`. */
+function countCharacters(name: string): number {
+  return name.length <= IDEMPOTENCY_KEY_LIMIT ? name.length : name.replace(/%[\da-f]{4}/g, '%').length;
 }
 
 /**

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, setup } from 'xstate';
+import { z } from 'zod';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { type Cluster, connect } from '../../src/client/index.ts';
@@ -41,6 +42,26 @@ it('a webhook that comes early, and again, is applied once when the actor takes 
   await expect(put()).rejects.toMatchObject({ status: 412 });
   await client.delete('lock');
   expect(await put()).toEqual(await put());
+});
+
+it('a repetition may have another order of fields, and other defaults of its schema', async () => {
+  let defaults = 0;
+  const schemas = { events: { ADD: z.object({ number: z.number().default(() => ++defaults) }) } };
+  const checked = setup({ schemas }).createMachine({
+    initial: 'open',
+    states: { open: { on: { ADD: 'open' } } },
+  });
+  const { client } = await ownNodes({ wallet, checked }, onPostgres() ? 2 : 1);
+  const options = { idempotencyKey: '鍵'.repeat(255) };
+  for (const type of ['wallet', 'checked']) {
+    const actor = client.actor(type, 'w');
+    const first = await actor.send({ type: 'ADD', data: { cents: 5, bill: 'b' } }, options);
+    expect(await actor.send({ data: { bill: 'b', cents: 5 }, type: 'ADD' }, options)).toEqual(first);
+    const other = actor.send({ type: 'ADD', data: { cents: 6, bill: 'b' } }, options);
+    await expect(other).rejects.toThrow('an earlier, different request');
+  }
+  const tooLong = client.actor('wallet', 'w').send({ type: 'ADD' }, { idempotencyKey: '鍵'.repeat(256) });
+  await expect(tooLong).rejects.toThrow('1 to 255 characters');
 });
 
 it('a promise asks another actor once, and keys keep their retention through a restore', async () => {
