@@ -109,7 +109,7 @@ class Matcher {
       else {
         const wanted = old.kind === 'after' ? 'after with that event' : `${old.kind} with that explicit id`;
         throw new Unclear(
-          `a migration gives its ${formatDeclaration(old)} to "${to}", and its state has no free ${wanted}`,
+          `a migration gives its ${formatDeclaration(old)} to "${to}", and its state has no free ${wanted}: correct the entry in "running"`,
         );
       }
     }

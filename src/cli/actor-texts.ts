@@ -113,6 +113,14 @@ export function countText(groups: readonly CountedGroup[], total: number): strin
   return `${new Table(['TYPE', 'STATE', 'STATUS', 'VERSION', 'COUNT', 'OLDEST'], ...rows).take()}\n${actors(total)}`;
 }
 
+/** What an operator can do for an actor that is paused, suspended or unreadable. */
+function remedyText({ status, error }: ActorSnapshot): string {
+  if (status === 'paused') return 'resume it';
+  if (error?.includes(' cannot be read by this code: '))
+    return 'deploy code that can read it, or replace its state';
+  return 'deploy a fix and retry it, or replace its state';
+}
+
 export function headline(title: string, { value, status }: ActorSnapshot): string {
   const where = stateText(value as never);
   const how = status === 'error' ? 'suspended' : status;
@@ -142,12 +150,7 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
     ['output', output === undefined ? [] : [shortened(JSON.stringify(output), 2000)]],
     ['latest steps', steps.length === 0 ? [] : new Table(...steps.map(stepRow)).take().split('\n')],
-    [
-      'to go on',
-      !isHalted
-        ? []
-        : [status === 'paused' ? 'resume it' : 'deploy a fix and retry it, or replace its state'],
-    ],
+    ['to go on', isHalted ? [remedyText(snapshot)] : []],
   ];
   const lines = sections.flatMap(([name, all]) =>
     all.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`),

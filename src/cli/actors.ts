@@ -49,7 +49,7 @@ const ACTORS = command(
   )
   .option(
     '--step-timeout-ms <n>',
-    'with check-upgrade: the deadline that the nodes have (default: 250)',
+    `with check-upgrade: the deadline that the nodes have (default: ${DEFAULTS.stepTimeoutMs})`,
     integer(1, 45_000),
   )
   .option(

@@ -126,6 +126,7 @@ export function decodeClientRecord({ requests, floor, results }: ClientRecord): 
 
 /** The error for a request that reuses the idempotency key of a different request. */
 export function buildReusedKeyError({ clientId }: IdempotencyKey): Outcome {
-  const text = `${JSON.stringify(clientId.split('\n').at(-1))} is the name of an earlier, different request`;
+  const key = JSON.stringify(clientId.split('\n').at(-1));
+  const text = `the idempotency key ${key} belongs to an earlier, different request: repeat that one unchanged, or use a new key`;
   return { type: 'error', code: ERROR.abort, text };
 }
