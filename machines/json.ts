@@ -81,3 +81,8 @@ export const TYPES_MARK = '\t';
 export function withoutTypes(text: string): string {
   return text.includes(TYPES_MARK) ? text.replace(/\t[^\t]*\t/g, '') : text;
 }
+
+/** Escapes the characters of an idempotency key that an HTTP header cannot carry. A second call changes nothing. */
+export function escapeKey(text: string): string {
+  return text.replace(/[^ -~]|^ | $/g, (unit) => `%${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}

@@ -21,11 +21,6 @@ export function isPlainKey({ number, ackedBelow }: IdempotencyKey): boolean {
   return number === 0 && ackedBelow === 0;
 }
 
-/** Escapes the characters of a plain key that an HTTP header cannot carry. A second call changes nothing. */
-export function escapeKey(text: string): string {
-  return text.replace(/[^ -~]|^ | $/g, (unit) => `%${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
-
 /** An idempotency key on the wire and on disk: `series` names the client, which never retries a number below `floor`. */
 export type EncodedIdempotencyKey = {
   readonly series: string;

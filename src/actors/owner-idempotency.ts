@@ -1,8 +1,8 @@
 import type { ActorRow } from '../../machines/durable/changes.ts';
+import { escapeKey } from '../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
-  escapeKey,
   type IdempotencyKey,
   isPlainKey,
   type Outcome,

@@ -1,4 +1,4 @@
-import { escapeKey } from '../../machines/operations.ts';
+import { escapeKey } from '../../machines/json.ts';
 import { aborts } from './abort.ts';
 import { classify, type Failure, MODE, type Reply, unanswered } from './answers.ts';
 import type { Exchanged } from './batches.ts';

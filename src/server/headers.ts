@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../machines/json.ts';
-import { escapeKey, type IdempotencyKey, isPlainKey } from '../../machines/operations.ts';
+import { escapeKey } from '../../machines/json.ts';
+import { type IdempotencyKey, isPlainKey } from '../../machines/operations.ts';
 import { malformed } from '../actors/errors.ts';
 import { findJsonFault, nestsTooDeep } from '../protocol/values.ts';
 

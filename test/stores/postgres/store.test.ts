@@ -288,7 +288,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await committer.connect();
     onTestFinished(() => committer.end());
     await committer.query(`set search_path = ${storeSchema}; select pg_advisory_lock('garbage'::regclass::oid::bigint);
-      insert into summaries select 't/', *, '', '', '' from (values ${rows}) v`);
+      insert into summaries select 't/', *, '', '', '', '', false from (values ${rows}) v`);
     await committer.query(`begin; update summaries set count = 3 where summary = 'c' and shard = 1;
       select pg_advisory_unlock_all()`);
     const left = async () =>
@@ -351,16 +351,15 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     }
   });
 
-  it('applies no request whose key and id have the same record as those of another one', async () => {
+  it('keeps the keys of two actors apart, although their ids and keys contain line breaks', async () => {
     const { store, storeSchema } = await newSchema();
     const node = await worker({ store, storeSchema });
     const send = (id: string, idempotencyKey: string) =>
       node.send('register', id, write(1), { idempotencyKey });
     for (const id of ['a', 'a\nb']) await node.create('register', id);
-    await send('a\nb', 'c');
-    await expect(send('a', 'b\nc')).rejects.toThrow('an earlier, different request');
-    await send('a', 'b\nd');
-    await expect(send('a\nb', 'd')).rejects.toThrow('an earlier, different request');
+    const { index } = await send('a\nb', 'c');
+    expect((await send('a', 'b\nc')).index).not.toBe(index);
+    expect((await send('a\nb', 'c')).index).toBe(index);
   });
 
   it('shows half of a surrogate pair in the views of a database with the encoding SQL_ASCII', async () => {

@@ -332,6 +332,8 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await server.crash();
     await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(503);
     expect((await read()).status).toBe(503);
+    // While its lease lasts, the worker tries to commit, and cannot know whether that has worked.
+    await expect.poll(() => log.join(), PATIENT).toContain('has lost its');
     await expect(node.send('register', 'a', write('refused'))).rejects.toMatchObject({
       status: 503,
       applied: false,
