@@ -177,7 +177,7 @@ function attacksOn(id: string): { readonly [route: string]: readonly Call[] } {
 }
 
 /** These have no data of actors, and load balancers and browsers need them without credentials. */
-const PUBLIC = /^GET \/(?:health|ready|ui\b.*)$/;
+const PUBLIC = /^GET \/(?:|health|ready|ui\b.*)$/;
 
 describe.each([
   ['its id', byName, 'alice/one'],

@@ -160,7 +160,8 @@ describe('replace', () => {
       {
         key: expect.any(String),
         event: expect.stringContaining('waiting'),
-        due: (since ?? 0) + world.delayMs,
+        // The delay counts from the moment within the step at which the timer was set.
+        due: expect.toSatisfy((due: number) => Math.floor((due - (since ?? 0)) / world.delayMs) === 1),
       },
     ]);
     await actor.replace({ context: { amount: 7 } });
