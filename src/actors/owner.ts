@@ -283,8 +283,8 @@ export class Owner {
       if (message.type === 'steps') this.#turns.onSteps(message.turns);
       else if (message.type === 'event') this.#submitEvent(message);
       else if (message.type === 'settled') this.#invocations.onSettled(message);
-      else if (message.type === 'flood')
-        this.#queue.submit(message.name, { type: 'suspend', reason: message.reason });
+      else if (message.type === 'fault')
+        this.#queue.submit(message.name, { type: 'suspend', reason: message.reason, stack: message.stack });
       else this.#recover(message);
     }
   }

@@ -118,7 +118,8 @@ export type NodeOptions = {
   readonly stepTimeoutMs?: number | undefined;
   /**
    * The maximum time for which one actor's code may hold the thread of the executor process, for example in a promise.
-   * Then the actor is suspended, and the process restarts. It needs `actors` as a path. Default: 5,000 ms.
+   * Then the actor is suspended, and the process restarts. With machine objects, it limits only code before the first
+   * `await`. Default: 5,000 ms.
    */
   readonly executorTimeoutMs?: number | undefined;
   /** The maximum time for which a planned stop waits for running promises. Default: 10,000 ms. */

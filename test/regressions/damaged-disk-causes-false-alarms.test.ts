@@ -13,7 +13,7 @@ import { soakOnly } from '../support/more.ts';
  *   the other nodes had agreed.
  */
 it.each([
-  ['ryw-kv', 106117111],
+  ['ryw-kv', 106117225],
   ['lww-kv', 100911255],
   ['lww-kv', 105709046],
   ...soakOnly(

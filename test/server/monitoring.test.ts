@@ -20,7 +20,14 @@ const nodes: EmbeddedNode[] = [];
 
 async function start(actors: { [type: string]: AnyStateMachine }, options: NodeOptions = {}) {
   const dataDir = join(directory, options.id ?? 'n1');
-  const node = await startNode({ dataDir, http: '127.0.0.1:0', logLevel: 'silent', actors, ...options });
+  const node = await startNode({
+    dataDir,
+    http: '127.0.0.1:0',
+    logLevel: 'silent',
+    stopTimeoutMs: 0,
+    actors,
+    ...options,
+  });
   nodes.push(node);
   return node;
 }
@@ -67,7 +74,7 @@ it('every way to fail is a log line with the type and the id', async () => {
     return String(line).startsWith('{') && lines.push(JSON.parse(String(line))) > 0;
   });
   const logged = () => lines.flatMap(({ type, id, text }) => (text.startsWith(`${type} ${id} `) ? [id] : []));
-  const options = { logLevel: 'warn', logFormat: 'json' } as const;
+  const options = { logLevel: 'warn', logFormat: 'json', executorTimeoutMs: 1000 } as const;
 
   const node = await start({ job }, options);
   for (const id of ['message', 'unreadable']) await node.create('job', id);

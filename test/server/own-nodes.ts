@@ -54,6 +54,7 @@ export async function ownNodes(
       id: ids[position],
       http: addresses[position],
       logLevel: 'error',
+      stopTimeoutMs: 0,
       actors: code,
       ...storeOf(position),
       ...more,

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -160,6 +160,7 @@ it('runs the machines of a module in another process, with their schemas', async
 });
 
 it('is not ready while its module fails to load again, and then goes on', async () => {
+  mkdirSync(directory, { recursive: true });
   const [actors, flag] = [join(directory, 'flaky.mjs'), join(directory, 'broken')];
   writeFileSync(
     actors,

@@ -9,6 +9,8 @@ import type { Report } from './protocol.ts';
 export type RunnerHost = {
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
+  /** Without a process that can be replaced: a call into an invocation is interrupted after this many milliseconds. */
+  readonly invocationTimeoutMs?: number;
   readonly timers: Timers;
   readonly tracer?: ActorTracer | undefined;
   /** Further functions that the node can call, besides `show` and `validate`. They may return a promise. */
@@ -24,11 +26,11 @@ export type RunnerHost = {
 /** Runs user code under a deadline, and knows for which actor it runs. `sandbox.ts` has the real one. */
 export type Sandbox = {
   /**
-   * Runs a function, and interrupts it if one call of `as` within it exceeds the step timeout.
+   * Runs a function, and interrupts it if one call of `as` within it exceeds the timeout, by default that of steps.
    * Warning: an interruption skips all `catch` and `finally` blocks.
    * @returns why it was interrupted, or null
    */
-  limit(run: () => void): Fault | null;
+  limit(run: () => void, timeoutMs?: number): Fault | null;
   /** Runs a function outside of the async context of its caller. */
   isolate(run: () => void): void;
   /** Calls user code, so that what it does now or later is attributed to the task. */

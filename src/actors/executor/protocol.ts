@@ -104,8 +104,8 @@ export type ActorReport =
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
-  /** The actor has too many waiting events, and the executor drops further ones. */
-  | { readonly type: 'flood'; readonly name: string; readonly reason: string }
+  /** The actor must be suspended: an invocation was interrupted, or the executor drops its events because too many wait. */
+  | ({ readonly type: 'fault'; readonly name: string } & Fault)
   /** An attempt is over. With `retriedError` the node retries it; otherwise an `event` with its result came before. */
   | {
       readonly type: 'settled';

@@ -219,7 +219,7 @@ export class Runner {
     if (count > MAX_EVENTS) {
       const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
       this.#flooded.add(name);
-      return this.#report({ type: 'flood', name, reason });
+      return this.#report({ type: 'fault', name, reason });
     }
     this.#eventId += 1;
     this.#events.set(this.#eventId, { name, event });
@@ -267,11 +267,17 @@ export class Runner {
 
   /** Runs queued calls into invocations for the time of one turn. They have no step timeout. */
   #runTasks(): void {
-    const { sandbox, nowMs } = this.#host;
+    const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
     const endMs = nowMs() + TURN_MS;
     let done = 0;
     for (const { actor, run } of this.#tasks) {
-      sandbox.isolate(() => sandbox.as({ actor, id: 0 }, run));
+      const call = () => sandbox.as({ actor, id: 0 }, run);
+      sandbox.isolate(() => {
+        const fault = ms === undefined ? void call() : sandbox.limit(call, ms);
+        if (fault == null) return;
+        const reason = `${formatName(actor)} fails: it has held the thread for ${ms} ms; let long work await something`;
+        this.#report({ type: 'fault', name: actor, reason, stack: fault.stack });
+      });
       done += 1;
       if (nowMs() > endMs) break;
     }

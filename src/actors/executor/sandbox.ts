@@ -86,7 +86,7 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
   if (open.size === 0) process.on('uncaughtException', onUncaught);
   open.add(options);
   return {
-    limit(limited) {
+    limit(limited, timeoutMs = stepTimeoutMs) {
       startWatchdog();
       let ended = null as { readonly errors: readonly unknown[] } | null;
       const run = () => {
@@ -103,12 +103,12 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       entry.run = run;
       const { exit } = process;
       process.exit = refuseExit;
-      board.stepTimeoutMs = stepTimeoutMs;
+      board.stepTimeoutMs = timeoutMs;
       // This runs synchronously: `post` returns only after the function has finished or been interrupted.
       session.post('Runtime.evaluate', {
         expression: `${ENTRY}.run()`,
         silent: true,
-        ...(watchdog === null && { timeout: stepTimeoutMs }),
+        ...(watchdog === null && { timeout: timeoutMs }),
       });
       board.stepTimeoutMs = 0;
       process.exit = exit;

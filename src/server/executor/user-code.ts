@@ -18,12 +18,12 @@ type Options = Pick<ServeOptions, 'stepTimeoutMs' | 'executorTimeoutMs' | 'logLe
 type Loaded = Parameters<ProcessListener['onLoad']>[0];
 
 /**
- * Runs the user's machines on the thread of the node. Only the step timeout protects the node from them.
+ * Runs the user's machines on the thread of the node. It can interrupt only JavaScript that it has called itself.
  * @param ownsProcess false if the node is embedded in an application, whose uncaught errors it must not intercept
  */
 export function runInProcess(
   types: ActorTypes,
-  { stepTimeoutMs }: Pick<Options, 'stepTimeoutMs'>,
+  { stepTimeoutMs, executorTimeoutMs }: Pick<Options, 'stepTimeoutMs' | 'executorTimeoutMs'>,
   ownsProcess = false,
 ): UserCode {
   let runner: Runner | undefined;
@@ -34,6 +34,7 @@ export function runInProcess(
     ...ports,
     types,
     sandbox: sandbox ?? NO_SANDBOX,
+    invocationTimeoutMs: executorTimeoutMs,
     tracer: new ActorTracer(),
     calls: createServerCalls(types),
     nowMs: monotonicMs,

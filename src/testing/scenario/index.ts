@@ -16,7 +16,11 @@ export async function coreUnderTest(
   warn: (text: string) => void,
 ): Promise<NodeOptions['createCore']> {
   const { types } = await loadScenario(file);
-  const { executor } = runInProcess(types, { stepTimeoutMs: DEADLINE_MS }, true);
+  const { executor } = runInProcess(
+    types,
+    { stepTimeoutMs: DEADLINE_MS, executorTimeoutMs: DEADLINE_MS },
+    true,
+  );
   executor.notices.subscribe(({ text }) => warn(text));
   return (id, ids, memory, ports, options, streams) =>
     new ClusterNode(

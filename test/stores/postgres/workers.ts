@@ -33,6 +33,7 @@ export async function worker(options: NodeOptions): Promise<EmbeddedNode> {
     actors: ACTORS,
     logLevel: 'silent',
     leaseMs: 20_000,
+    stopTimeoutMs: 0,
     ...options,
   });
   onTestFinished(() => node.stop());
