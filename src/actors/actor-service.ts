@@ -16,11 +16,11 @@ import { isActiveIn } from './migration.ts';
  */
 export type ActorService = {
   readonly types: ActorTypes;
-  /** Runs the schemas of the machines. */
+  /** Runs user code. The server uses it to validate client input against the machines' schemas. */
   readonly executor: Executor;
   /** Reports whether an actor type that this node does not know is available on another node. */
   hasElsewhere?(type: string): Promise<boolean>;
-  /** @see OwnerHost.hasOtherCode */
+  /** Reports whether another process runs a different machine for this actor type, as in a rolling deploy. */
   hasOtherCode?(type: string): boolean;
   /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
@@ -38,13 +38,13 @@ export type ActorService = {
   ): Promise<(Page<HistoryEntry> & { readonly isTruncated: boolean }) | null>;
   /**
    * Lists the actors of a type, sorted by id in UTF-8 byte order. If `filter.beforeMs` is set, they are sorted by time
-   * spent in their current state instead, longest first. With `filter.where`, it lists the matches of the first condition
-   * by id. The caller then checks the other conditions, and `beforeMs`.
+   * spent in their current state instead, longest first. If `filter.where` is set, the actors that match its first
+   * condition are listed by id, and the caller must check the other conditions and `beforeMs`.
    * @param page `page.after` is the `position` of the last actor on the previous page
-   * @throws HttpError 503 if an index of `filter.where` is being filled
+   * @throws HttpError 503 if an index that `filter.where` needs is still being built
    */
   list(type: string, filter: ActorFilter, page: ListOptions, seen: number | null): Promise<Page<FoundActor>>;
-  /** Counts the matching actors, grouped by their summaries. `filter.where` does not apply. */
+  /** Counts the matching actors, grouped by state, status and version. `filter.where` is ignored. */
   counts(
     type: string,
     filter: ActorFilter,
@@ -61,11 +61,11 @@ export type ActorService = {
    * @throws HttpError 410 if the steps after that index have been discarded
    */
   watch(type: string, id: string, after: number | null): Promise<PreparedStream>;
-  /** Returns the index of the last deletion that a stream of the steps after `after` would send, or 0 if there is none. */
+  /** Returns the commit index of the actor's latest deletion after the index `after`, or 0 if there is none. */
   findDeletion(type: string, id: string, after: number): Promise<number>;
-  /** Returns a random text that all nodes of the cluster know, and no client. It is valid once the store has answered. */
+  /** Returns a random secret that all nodes share and no client knows. Valid only after a successful read or write. */
   secret(): string;
-  /** The clock of the actors, in Unix milliseconds, if it is not that of the host. */
+  /** Returns the time that actors see, in Unix milliseconds. Omitted if they use the host's wall clock. */
   readonly wallMs?: () => number;
 };
 
@@ -91,7 +91,7 @@ export type ListOptions = {
 export type PreparedStream = {
   readonly index: number;
   open(sink: ChangeSink): void;
-  /** Returns the text with which a client resumes after an index. By default, that is the index itself. */
+  /** Converts a commit index to the cursor from which a client resumes the stream. Default: the index itself. */
   readonly cursorOf?: (index: number) => string;
 };
 
@@ -119,7 +119,7 @@ export type ActorFilter = {
   readonly version?: string | undefined;
   /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
-  /** Matches the actors that retry an invocation. */
+  /** Matches actors that are retrying a failed invocation. */
   readonly retrying?: true | undefined;
   /** One or more conditions on indexed fields. */
   readonly where?: readonly FieldCondition[] | undefined;
@@ -134,7 +134,7 @@ type Summary = {
   readonly status: ActorView['status'];
   readonly version: string | null;
   readonly since: number | null;
-  /** @see ActorSummary.isRetrying */
+  /** Set if the actor is retrying a failed invocation. */
   readonly retrying?: true;
 };
 

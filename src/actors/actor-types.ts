@@ -48,13 +48,13 @@ export type DurableMeta = {
    */
   readonly retention?: number | string;
   /**
-   * How long an actor remembers each idempotency key that a caller has chosen, in milliseconds or as a string such as
-   * `3 days`. Default: a day. A shorter time than a minute counts as a minute.
+   * How long an actor remembers a caller's idempotency key, in milliseconds or as a string such as `3 days`. Default:
+   * one day. Minimum: one minute.
    */
   readonly idempotencyRetention?: number | string;
   /** The name under which children find the actor with `system.get`, like the option `systemId` of `createActor`. */
   readonly systemId?: string;
-  /** The fields by which lists find actors. Each function runs after every step, and must depend only on its argument. */
+  /** Secondary indexes for looking up actors. Each function computes one field after every step, and must be pure. */
   readonly indexes?: { readonly [name: string]: IndexFunction };
   readonly classes?: { readonly [name: string]: StoredClass };
   /**
@@ -82,7 +82,7 @@ export type ActorType = {
   readonly name: string;
   /** The latest version of the machine. Earlier versions are used only for their migrations. */
   readonly machine: AnyStateMachine;
-  /** The machine as the user's code refers to it. It differs from `machine` only after a simulated deploy. */
+  /** The machine object that the user's module exports. It differs from `machine` only after a simulated deploy. */
   readonly exported: AnyStateMachine;
   /** The machine's version, or the empty string if it has none. */
   readonly version: string;
@@ -93,11 +93,11 @@ export type ActorType = {
   readonly historySteps: number | null;
   /** How long to keep finished actors, or null to keep them forever. */
   readonly retentionMs: number | null;
-  /** How long to keep the record of a plain idempotency key. */
+  /** How long to remember an idempotency key that a caller has chosen. */
   readonly idempotencyRetentionMs: number;
   readonly systemId: string | undefined;
   readonly indexes: Indexes;
-  /** Whether a machine that its actors can have as a child has an `after` or an `invoke`. */
+  /** Whether any possible child machine of this actor type has an `after` or an `invoke`. */
   readonly childrenHaveWork: boolean;
   /** The schemas for validating client-supplied events and inputs, or null if the machine has none. */
   readonly schemas: Schemas | null;
@@ -108,7 +108,7 @@ type Named = {
   readonly machine: AnyStateMachine;
   readonly authorize?: unknown;
   readonly file?: string;
-  /** For a machine without code: the settings that the executor has derived from the real one. */
+  /** Settings that the executor has read from the user's machine. Set if `machine` is only a copy without its code. */
   readonly outlined?: Partial<ActorType>;
 };
 
@@ -134,11 +134,11 @@ export class ActorTypes {
   /** The paths of the modules that export the machines, where known. */
   readonly files: readonly string[];
   /**
-   * A hash of all that decides how a stored actor is loaded: the versions, states, declarations and names of all
-   * machines. An actor that was stored under the same fingerprint needs no migration and no matching.
+   * A hash of the versions, states, timers, invocations and names of all machines. If a stored actor has the same
+   * fingerprint, no deploy has changed these, so the actor can be loaded as it is.
    */
   fingerprint: number;
-  /** The number of calls of `replace`. */
+  /** Counts the calls of `replace`, so that other code can detect that the machines were reloaded. */
   replacements = 0;
   #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
@@ -169,7 +169,7 @@ export class ActorTypes {
     this.fingerprint = hash(0, JSON.stringify(this.#listKnownMachines().map((one) => this.#describe(one))));
   }
 
-  /** Takes the machines of another registry. A restarted executor may have loaded files that have changed. */
+  /** Replaces all machines with those of `other`. Needed when a restarted executor has loaded changed files. */
   replace(other: ActorTypes): void {
     this.#types = other.#types;
     this.fingerprint = other.fingerprint;
@@ -332,7 +332,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
   };
 }
 
-/** Returns a duration of `meta` in milliseconds, or null if the machine leaves it out. */
+/** Parses a duration field of the machine's `meta` into milliseconds. Returns null if the field is not set. */
 function readDuration(
   name: string,
   machine: AnyStateMachine,
@@ -351,7 +351,10 @@ export function hasWork({ root }: AnyStateMachine): boolean {
   return listStates(root).some(({ after, invoke }) => after.length + invoke.length > 0);
 }
 
-/** Lists the machines that an actor can have as children. A function may spawn any that its module does not export. */
+/**
+ * Lists the machines that can be children of `root`. A `spawn` call inside a function cannot be detected, so the list
+ * includes every other machine that the module has created and not exported.
+ */
 function listChildMachines(root: AnyStateMachine, all: readonly Named[]): readonly AnyStateMachine[] {
   const loaded = (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [];
   const declared = new Set(all.flatMap(({ machine }) => listMachines(machine)));

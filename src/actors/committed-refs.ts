@@ -21,9 +21,9 @@ export class CommittedRefs {
   #latest: LiveActor | null = null;
 
   /**
-   * Patches the actor refs in `live` so that they always reflect the latest committed step.
-   * Methods that would only change the copy throw instead.
-   * @param self the invoked child that is running in `live`. What it emits reaches its listeners in all copies
+   * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
+   * change the copy throw instead.
+   * @param self the invoked child that is running in `live`. Its emitted events reach listeners in all copies
    */
   connect(live: LiveActor, self?: xstate.Actor): void {
     const refuse = (method: string) =>
@@ -37,7 +37,7 @@ export class CommittedRefs {
         const latest = (this.#latest ?? live).findActor(key);
         const own = xstate.snapshotOf(actor);
         const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
-        // An attempt that was stopped must see that, although its invocation goes on with another attempt.
+        // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
         if (actor === self) return snapshot.status === 'active' && own.status !== 'active' ? own : snapshot;
         return latest === undefined && own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
       };

@@ -1,12 +1,12 @@
-/** A search begins only if the executor ends again within this time. A longer search would hold actors back too long. */
+/** Search only if two executor crashes are at most this far apart. Slower trials would block actors too long. */
 const MAX_INTERVAL_MS = 60_000;
 const MARGIN_MS = 1000;
 
-/** What the invocations must do next. */
+/** The search's next instruction to the scheduler of invocations. */
 export type SearchStep = {
-  /** Start no invocations of these actors. */
+  /** The actors whose invocations must not start during this trial. */
   readonly heldBack: ReadonlySet<string>;
-  /** Call `onSurvival` if the executor runs for this long; null if the search is over. */
+  /** Call `onSurvival` if the executor runs this long without a crash. Null if the search is over. */
   readonly trialMs: number | null;
   readonly culprit?: string;
 };
@@ -14,23 +14,24 @@ export type SearchStep = {
 const OVER: SearchStep = { heldBack: new Set(), trialMs: null };
 
 /**
- * Finds the actor whose invocation ends the executor from code that belongs to no actor, such as a listener on a shared
- * event emitter. It is a binary search: each trial holds half of the suspects back. The last suspect is the culprit only
- * if the executor survives without it and ends with it, because the cause may be a module's own timer.
+ * Finds the actor whose invocation crashes the executor when the crash itself names no actor, for example because it
+ * happens in a listener on a shared event emitter. This is a binary search: each trial blocks the invocations of half
+ * of the suspects. The last suspect is blamed only if the executor survives without it and crashes with it, because the
+ * real cause could be a module-level timer.
  */
 export class CulpritSearch {
-  /** The actors that had running invocations at each crash so far. */
+  /** The actors that had invocations running at every crash so far. */
   #suspects: readonly string[] = [];
   #heldBack: readonly string[] = [];
-  /** The time from a restart to a crash, with a margin; null while no search runs. */
+  /** The length of a trial: twice the time between two crashes, plus a margin. Null while no search runs. */
   #trialMs: number | null = null;
   #crashedMs = Number.NEGATIVE_INFINITY;
-  /** The executor has survived a trial without any of the suspects. */
+  /** Whether the executor has survived a trial in which all remaining suspects were blocked. */
   #isConfirmed = false;
-  /** A search has shown that no invocation is the cause. */
+  /** Whether a search has cleared all suspects. No new search then starts for this series of crashes. */
   #isFutile = false;
 
-  /** @param running the actors whose invocations were running when the executor ended */
+  /** Continues the search after an executor crash. `running` names the actors that had invocations running. */
   onCrash(running: ReadonlySet<string>, nowMs: number): SearchStep {
     const sinceMs = nowMs - this.#crashedMs;
     const isRepeated = sinceMs <= MAX_INTERVAL_MS || this.#trialMs !== null;
@@ -52,7 +53,7 @@ export class CulpritSearch {
     return this.#holdBack(Math.ceil(this.#suspects.length / 2));
   }
 
-  /** The executor has survived a trial, so the culprit is among the actors that were held back. */
+  /** Continues the search after a trial without a crash. The culprit must be among the blocked actors. */
   onSurvival(): SearchStep {
     if (this.#heldBack.length === 0) return this.#end([]);
     this.#suspects = this.#heldBack;

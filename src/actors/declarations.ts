@@ -4,9 +4,9 @@ import type { Declaration } from './record.ts';
 import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate-internals.ts';
 
 /**
- * This file describes the places where a machine starts work: each `after`, each `invoke`, and each `spawnChild` with
- * inline logic. An actor is stored with these descriptions, so that `matching.ts` can find the places again in other
- * code.
+ * This file describes a machine's declarations: each `after`, each `invoke`, and each `spawnChild` with inline logic.
+ * The descriptions are stored with an actor, so that its running timers and children can be matched to the new code
+ * after a deploy (see `matching.ts`).
  */
 
 type Transition = {
@@ -22,7 +22,7 @@ export function pathOf({ path }: AnyStateNode): string {
   return path.join('.');
 }
 
-/** Describes each `after` and `invoke` of a state. */
+/** Returns a `Declaration` for each `after` and `invoke` of a state. */
 export function describeState(node: AnyStateNode): readonly Declaration[] {
   let declarations = ofStates.get(node);
   if (declarations === undefined) {
@@ -36,7 +36,7 @@ export function describeState(node: AnyStateNode): readonly Declaration[] {
   return declarations;
 }
 
-/** Describes each `spawnChild` action of a machine that has inline logic. */
+/** Returns a `Declaration` for each `spawnChild` action whose logic is given inline. */
 export function describeSpawns(machine: AnyStateMachine): readonly Declaration[] {
   let declarations = ofSpawns.get(machine);
   if (declarations === undefined) {
@@ -87,7 +87,7 @@ function describeInvoke(node: AnyStateNode, position: number): Declaration {
   };
 }
 
-/** Describes inline logic. The `id` of a machine is a name, as good as one from `setup`. */
+/** Identifies inline actor logic: a machine by its `id` if it has one, and other logic by a hash of its source. */
 function describeLogic(logic: AnyActorLogic): Pick<Declaration, 'src' | 'logic'> {
   const machine = machineOf(logic);
   if (machine?.config.id !== undefined) return { src: `#${machine.id}` };
@@ -106,7 +106,7 @@ function nameAction(action: unknown): readonly string[] {
   return typeof name === 'string' ? [name] : [];
 }
 
-/** The fields of XState's built-in actions and guards that hold XState's own code. */
+/** The fields in which XState's built-in actions and guards keep their implementation. Hashes skip them. */
 const BUILT_IN = ['resolve', 'retryResolve', 'execute', 'check'];
 
 /** Hashes a part of a machine's config: its plain data, and the source text of its functions. */

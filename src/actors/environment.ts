@@ -25,7 +25,7 @@ export type Environment = {
   readonly maxRetries: number;
   /** Returns the machine, version and migrations to use for an actor type. Simulations edit them to imitate a deploy. */
   deploy(given: Code): Code;
-  /** Whether to treat every event between actors as unknown, as code does that lacks the sender's events. */
+  /** Whether to treat every event between actors as unknown. Simulations set it to produce dead letters. */
   readonly lacksMessages: boolean;
   /** Converts a configured delay, timeout or back-off into the actual time to wait, in milliseconds. */
   scaleDelay(ms: number): number;
@@ -56,7 +56,7 @@ export type InvocationResult = { readonly output: unknown } | { readonly error: 
 /** The arguments that `Environment.startWork` needs to start an invocation. */
 export type AttemptStart = {
   readonly child: ChildRecord;
-  /** The machines of the top-level actor; see `ActorType`. */
+  /** The actor's machine: as it runs (`machine`), and as the user's module exports it (`exported`). */
   readonly type: { readonly machine: AnyStateMachine; readonly exported: AnyStateMachine };
   readonly nowMs: number;
   readonly timers: Timers;

@@ -1,32 +1,33 @@
 import { createEmpty, define } from '../util/containers.ts';
 
 /**
- * This file decides which fields of an error are stored. The errors of libraries hold sockets, functions and the whole
- * request with its credentials. A machine must be able to keep any error, so those parts are left out and listed.
+ * This file decides which fields of an error are stored. Errors from libraries often contain sockets, functions, or a
+ * whole HTTP request with credentials. Storing an error must never fail or leak a secret, so such fields are omitted,
+ * and their paths are listed in `leftOut`.
  */
 
 type Fields = { [name: string]: unknown };
 
-/** The ends of the names of fields and URL parameters that hold credentials. */
+/** Matches the names of fields and URL parameters that hold credentials, such as `accessToken`. */
 const SECRET =
   /(?:authorization|cookies?|pass(?:word|wd|phrase)|pwd|jwt|secrets?|tokens?|credentials?|^auth|^pass)$/i;
 const SECRET_KEY = /(?:access|account|api|encryption|private|secret|signing|subscription)[-_]?keys?$/i;
-/** URL parameters with these names hold credentials, too. */
+/** Matches further names that hold credentials only when they are URL parameters. */
 const SECRET_PARAMETER = /^(?:key|sig|.*signature)$/i;
-/** Any other header may hold a credential. */
+/** Matches the HTTP headers that are safe to store. All others are omitted, since they may hold credentials. */
 const HARMLESS_HEADER = /^(?:content-type|retry-after|.*request-?id)$/i;
 const REQUEST_FIELDS = ['method', 'url'];
 const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'headers', 'body'];
 const MAX_LISTED = 20;
-/** A larger text, buffer or container is left out, such as the body of a download. Each value counts as one character. */
+/** Size limit for one value in an error, roughly in characters. Longer strings are cut; other values are omitted. */
 const MAX_SIZE = 100_000;
-/** A text that is too large keeps its beginning. */
+/** The number of characters that are kept of a string longer than `MAX_SIZE`. */
 const KEPT_CHARACTERS = 1000;
 const LEFT_OUT = Symbol('left out');
 
 const rejections = new WeakSet<object>();
 
-/** Makes an object count as an error, because an invocation has failed with it. Some libraries throw no `Error`. */
+/** Marks an object with which an invocation has failed, so that it is stored like an `Error` even if it is none. */
 export function markRejection(value: object): void {
   rejections.add(value);
 }
@@ -35,7 +36,7 @@ export function isRejection(value: object): boolean {
   return rejections.has(value);
 }
 
-/** Replaces the credentials in a text: in URLs, forms, connection strings, JSON, and the headers of HTTP. */
+/** Masks the credentials in a string. It recognizes URLs, forms, connection strings, JSON and HTTP headers. */
 export function hideCredentials(text: string): string {
   return text
     .replace(/(:\/\/[^\s/:@]{0,200}:)[^\s/@]{1,500}@/g, '$1***@')
@@ -53,15 +54,15 @@ export function hideCredentials(text: string): string {
     );
 }
 
-/** Also true for an error from another realm, such as a `vm` context. */
+/** Like `instanceof Error`, but also true for an error from another realm, such as a `vm` context. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }
 
 /**
- * Returns the given fields of an object without credentials and without values that cannot be stored. If anything is
- * missing, the field `leftOut` lists its paths. Fields that need no change keep their identity.
- * @param canStore judges objects other than errors, arrays, maps, sets and plain objects
+ * Returns the named fields of an object, without credentials and without values that cannot be stored. An extra field
+ * `leftOut` lists the paths of anything omitted. Fields that need no change are not copied.
+ * @param canStore reports whether an instance of a class can be stored
  */
 export function selectFields(
   object: object,
@@ -79,12 +80,12 @@ export function selectFields(
   return [...fields, ['leftOut', selection.leftOut.slice(0, MAX_LISTED)]];
 }
 
-/** Copies values without the parts that must be left out. */
+/** Deep-copies the fields of an error, omitting credentials and values that cannot be stored. */
 class Selection {
   readonly leftOut: string[] = [];
-  /** Grows whenever a copy may differ from its original. */
+  /** Counts omissions and edits. If the count is the same after copying a value, the copy equals the original. */
   changes = 0;
-  /** The size of all that has been kept. */
+  /** The total size of the values copied so far, roughly in characters. */
   #size = 0;
   readonly #copies = new Map<object, { copy: object | typeof LEFT_OUT; isChanged: boolean }>();
   readonly #canStore: (value: object) => boolean;
@@ -109,7 +110,7 @@ class Selection {
     this.#size += 1;
     if (typeof value === 'function' || typeof value === 'symbol') return this.#leaveOut(path);
     if (typeof value === 'string' || value instanceof URL) return this.#text(value, path);
-    // The codec selects the fields of an inner error when it gets there.
+    // Return nested errors unchanged: the codec filters their fields when it serializes them.
     if (typeof value !== 'object' || value === null || isError(value) || isRejection(value)) return value;
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
       if (value.byteLength > MAX_SIZE) return this.#leaveOut(path);
@@ -175,7 +176,7 @@ class Selection {
     return copy;
   }
 
-  /** Copies a few fields of a request or a response. */
+  /** Copies only the named fields of an HTTP request or response object. */
   #pick(value: object, names: readonly string[], path: string): object {
     const copy: Fields = {};
     this.#copies.set(value, { copy, isChanged: true });
@@ -208,7 +209,7 @@ class Selection {
 
 function isSecret(holder: object, name: string, value: unknown): boolean {
   if (value == null || typeof value === 'number' || typeof value === 'boolean') return false;
-  // Redis clients attach the failed command, and these two have the password among their arguments.
+  // Redis clients attach the failed command to the error. The arguments of AUTH and HELLO contain the password.
   if (name === 'args') return /^(?:auth|hello)$/i.test(String((holder as Fields).name));
   return isSecretName(name);
 }
@@ -217,7 +218,7 @@ function isSecretName(name: string): boolean {
   return SECRET.test(name) || SECRET_KEY.test(name);
 }
 
-/** superagent has its headers under `header`, and Node has the head of a request under `_header`. */
+/** Reports whether a field holds HTTP headers. superagent names that field `header`, and Node.js `_header`. */
 function isHeaders(name: string, value: unknown): boolean {
   if (value == null) return false;
   return /headers$|^_header$|^auth.*header$/i.test(name) || (name === 'header' && typeof value === 'object');

@@ -2,7 +2,7 @@ import { ERROR, type Outcome } from '../../machines/operations.ts';
 import { TransientMap } from '../util/transient-map.ts';
 import type { Reply } from './owner-idempotency.ts';
 
-/** Identifies a forwarded request. `sender` names one run of a node, which has answered its requests below `floor`. */
+/** Identifies a forwarded request. `sender` names one run of a node. Its requests below `floor` are finished. */
 export type Forwarded = { readonly sender: string; readonly number: number; readonly floor: number };
 
 type Sender = {
@@ -12,13 +12,14 @@ type Sender = {
 };
 
 /**
- * Filters the copies of requests that nodes forward to an owner again and again. A temporary refusal is not stored, so
- * the owner must remember it: the client has heard that the request was not applied, and a copy may still arrive.
+ * Deduplicates forwarded requests, which a node resends until it gets an answer. Temporary rejections are not in the
+ * store, so this class remembers them. Otherwise a late duplicate could be applied after the client was told that its
+ * request had failed.
  */
 export class ForwardedRequests {
   readonly #senders = new Map<string, Sender>();
 
-  /** Returns the function that takes the request's outcome, or null for a copy that must not run. */
+  /** Returns the callback for the request's outcome, or null if the request is a duplicate that must not run. */
   admit({ sender: name, number, floor }: Forwarded, reply: Reply): Reply | null {
     const sender = this.#getSender(name, floor);
     const refusal = sender.refused.get(number);
@@ -33,7 +34,7 @@ export class ForwardedRequests {
     };
   }
 
-  /** Forgets the requests that have no outcome, because their owner has ended. Their next copies may run. */
+  /** Forgets the unanswered requests when the actors' owner closes, so that they can run again when they are resent. */
   abandon(): void {
     for (const sender of this.#senders.values()) sender.open = new TransientMap();
   }

@@ -72,7 +72,7 @@ function formatEvent(
   return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
 }
 
-/** Keeps credentials out of the history. They come with errors, and with the responses of HTTP clients. */
+/** Removes credentials from an event before it enters the history. Errors and HTTP responses can contain them. */
 function hideSecrets<T>({ codec }: ActorTypes, event: T): T {
   return replaceObjects(codec.cleanErrors(event), (one) => {
     const isExchange = 'headers' in one && ('request' in one || 'config' in one || 'req' in one);

@@ -8,45 +8,43 @@ import { HttpError } from './errors.ts';
 import { describeError, Unstorable } from './values.ts';
 
 /**
- * Computes the fields of `meta.indexes`, and decides whether an index is complete.
+ * This file computes the secondary indexes of `meta.indexes`, and decides whether an index is complete.
  *
- * A row has the values, and a stamp that tells which code has computed them. The stamp is part of the row's summary, and
- * the stores count the actors of each summary. So those counts show whether every actor is in an index. No other state
- * describes a fill, and none can become wrong in a failover, a rollback or a restore.
+ * Each row stores its indexed values and a stamp, which identifies the code that computed them. The stores count actors
+ * per stamp, so those counts show whether a backfill has finished. There is no separate progress record that a failover,
+ * a rollback or a restore could make wrong. A stamp is a list of these marks:
  *
- * | mark in a stamp | meaning                                                                          |
- * | --------------- | -------------------------------------------------------------------------------- |
- * | `@HASH`         | the version of the machine whose context the functions have read                 |
- * | `NAME:HASH`     | the function with this source text has run                                       |
- * | `NAME!`         | it has failed during a fill, so the actor has no value                           |
- * | `NAME~`         | a migration has changed its value, so actors of other versions may be out of date |
+ * - `@HASH`: the machine version whose context the index functions have read.
+ * - `NAME:HASH`: the index function with this source text has run.
+ * - `NAME!`: the function failed during a backfill, so the actor is not in this index.
+ * - `NAME~`: a migration has changed the value, so the values of actors with other versions may be outdated.
  */
 
-/** Computes an indexed field from an actor's snapshot. `undefined` counts as null. */
+/** Computes an indexed field from an actor's snapshot. A result of `undefined` is stored as null. */
 export type IndexFunction = (snapshot: {
   readonly context: MachineContext;
   readonly value: StateValue;
 }) => FieldValue | undefined;
 
-/** The indexes of an actor type, without their functions. */
+/** Identifies the code behind an actor type's indexes: hashes of the machine version and of each index function. */
 export type Indexes = {
   readonly version: string;
-  /** The mark of each index, by its name. */
+  /** Maps each index name to `NAME:HASH`, where the hash covers the source text of the index function. */
   readonly marks: ReadonlyMap<string, string>;
 };
 
-/** What a row stores of its indexes. */
+/** The index data in an actor's row: the field values, and a `stamp` that identifies the code that computed them. */
 export type Indexed = { readonly fields: IndexedFields; readonly stamp: string };
 
 type IndexedType = { readonly name: string; readonly machine: AnyStateMachine; readonly indexes: Indexes };
 type IndexInput = Parameters<IndexFunction>[0];
 
 const MAX_INDEXES = 16;
-/** A lookup has the value in its URL. */
+/** The maximum length of an indexed string. It is limited because a lookup passes the value in a URL. */
 const MAX_VALUE_LENGTH = 1024;
 const NAME = /^[a-z][\w-]{0,63}$/i;
 
-/** @throws UsageError if `meta.indexes` has the wrong shape */
+/** Validates a machine's `meta.indexes`, and hashes its functions. Throws `UsageError` if it is malformed. */
 export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
   const given: unknown = machine.config.meta?.indexes ?? {};
   const example = 'write { customer: ({ context }) => context.customerId }';
@@ -79,9 +77,10 @@ export function computeFields(type: IndexedType, input: IndexInput): Indexed | u
 }
 
 /**
- * Computes the fields of a stored actor during a fill. A failure leaves the actor out of that index, so that it does not
- * block the lookups of all others.
- * @param input the actor's snapshot, or why there is none. Without one, the values of unchanged functions stay
+ * Recomputes the indexed fields of a stored actor during a backfill. If a function fails, the actor is left out of that
+ * index, so that the backfill can still finish.
+ * @param input the actor's snapshot, or an error message if it cannot be loaded. In that case, the values of unchanged
+ * index functions are kept
  */
 export function refillFields(
   type: IndexedType,
@@ -118,7 +117,7 @@ function computeField({ machine }: IndexedType, name: string, { context, value }
   }
   if (field === null || typeof field === 'boolean' || Number.isFinite(field)) return field as FieldValue;
   if (typeof field === 'string' && field.length <= MAX_VALUE_LENGTH) return field;
-  // The step fails already. A later rejection of an async function has nothing to add.
+  // An async index function fails the step below. Ignore its promise, to avoid an unhandled rejection.
   if (field instanceof Promise) field.catch(() => {});
   throw new Unstorable(
     `the index ${name} returns ${describeValue(field)}; it takes a string of up to ${MAX_VALUE_LENGTH} characters, a finite number, a boolean or null`,
@@ -135,7 +134,7 @@ function splitStamp(stamp: string | undefined): readonly string[] {
   return stamp?.split(' ') ?? [];
 }
 
-/** Reports whether other code has computed the fields of a row with this stamp, or none has. */
+/** Reports whether a row needs reindexing, because its `stamp` is missing or was written by different code. */
 export function isStale({ version, marks }: Indexes, stamp: string | undefined): boolean {
   const own = splitStamp(stamp);
   return ![version, ...marks.values()].every((mark) => own.includes(mark));
@@ -145,7 +144,7 @@ export function hasFailed(stamp: string | undefined): boolean {
   return stamp?.includes('!') === true;
 }
 
-/** Returns the stored fields that the present functions have computed. */
+/** Returns an actor's indexed fields, except those that an outdated index function has computed. */
 export function selectCurrentFields(
   { marks }: Indexes,
   { stamp }: ActorSummary,
@@ -158,9 +157,9 @@ export function selectCurrentFields(
 }
 
 /**
- * Checks that every actor is in these indexes.
- * @param groups all groups of the type, read together with the entries
- * @throws HttpError 503 if an index is being filled
+ * Checks that the named indexes cover every actor of the type.
+ * @param groups the actor counts per summary, read from the same snapshot as the index entries
+ * @throws HttpError 503 if the backfill of an index has not finished
  */
 export function requireFilled(
   { name: type, indexes }: IndexedType,

@@ -36,7 +36,7 @@ type OpenInvocation = {
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
   attempt: Attempt | null;
-  /** An earlier owner has started it, too. */
+  /** Whether a previous owner of the actor had already started this invocation. */
   readonly isInherited: boolean;
   /**
    * The number of `PROBATION.capacity` units that this invocation holds. It is nonzero only while the invocation is
@@ -86,15 +86,15 @@ export class Invocations {
   readonly #suspects = new DueQueue<OpenInvocation>();
   /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
-  /** The invocations that run in the executor, by the ids of their attempts. */
+  /** The invocations that are running in the executor, keyed by attempt id. */
   readonly #running = new Map<number, OpenInvocation>();
-  /** The executor reports a copy of a source with each step, but slots are counted for one object. */
+  /** Interns the `Source` objects that the executor reports, because `#slots` tells sources apart by identity. */
   readonly #sources = new Map<string, Source>();
-  /** Reports whether an actor will soon move to another process. Its promises wait for the next owner. */
+  /** Reports whether an actor will soon move to another process. If so, its new promises are not started here. */
   #isLeaving: (name: string) => boolean = () => false;
   readonly #search = new CulpritSearch();
   #heldBack: ReadonlySet<string> = new Set();
-  /** The waiting invocations that must not start now; see `#mustWait`. */
+  /** Invocations that may not start yet, because their actor is moving or is suspected of crashing the executor. */
   readonly #parked = new Set<OpenInvocation>();
   /**
    * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
@@ -156,8 +156,8 @@ export class Invocations {
   /**
    * Reconciles an actor's running invocations with its committed row: stops those that are no longer in the row, and
    * starts the new ones.
-   * @param report the report of the step that wrote the row
-   * @param step the id of that step, if the executor has retained it
+   * @param report the result of the step that wrote the row
+   * @param step the id of that step if the executor still keeps its result, and otherwise null
    */
   follow(
     name: string,
@@ -176,7 +176,7 @@ export class Invocations {
     for (const child of wanted.values()) {
       const open = actor.open.get(child.key);
       const source = sources?.get(child.key);
-      // Only a step reports sources. Without one, the actor's recovery step will add the invocation.
+      // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
       if (open === undefined && source !== undefined) this.#add(actor, child, row as ActorRow, source);
       else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
         this.#start(open, row as ActorRow);
@@ -194,7 +194,7 @@ export class Invocations {
     this.#unsaved.clear();
   }
 
-  /** Reports whether this is a promise that an earlier owner has started, too. */
+  /** Reports whether the invocation `key` is a promise that a previous owner of the actor had already started. */
   isInheritedPromise(name: string, key: string | null): boolean {
     const open = key === null ? undefined : this.#actors.get(name)?.open.get(key);
     return open?.isInherited === true && open.source.isPromise;
@@ -209,9 +209,9 @@ export class Invocations {
   }
 
   /**
-   * Starts all invocations of an executor that has ended again, except those of the culprit. That counts neither as a
-   * crash nor as a retry.
-   * @returns the actor to suspend, if there is one
+   * Restarts the invocations that were lost in an executor crash, except those of the actor that caused it. The restart
+   * does not count against an invocation's crash limit or retry limit.
+   * @returns the name of the actor that caused the crash, or null if it is unknown
    */
   onLoss({ culprit }: Loss): string | null {
     const lost = this.#listOpen().filter(({ phase }) => phase === 'running' || phase === 'ended');
@@ -223,7 +223,7 @@ export class Invocations {
     }
     for (const open of lost) {
       this.#end(open);
-      // A step of the culprit fails by itself, and may leave the actor active.
+      // If a step caused the crash, only that step fails. The actor may stay active, so restart its invocations too.
       if (open.actor.name === guilty && !isStep(culprit)) continue;
       open.phase = 'waiting';
       open.invocation = { ...open.invocation, isWaiting: true };
@@ -235,8 +235,9 @@ export class Invocations {
   }
 
   /**
-   * Starts no more promises of actors that will move to another process. Each call replaces the previous one.
-   * @returns whether promises of those actors still run
+   * Stops starting promises for the actors that will move to another process. `isLeaving` replaces any earlier
+   * predicate.
+   * @returns whether any promises of those actors are still running
    */
   windDown(isLeaving: (name: string) => boolean): boolean {
     this.#isLeaving = isLeaving;
@@ -284,7 +285,7 @@ export class Invocations {
     return this.#listOpen().filter(({ actor }) => !this.#host.holds(actor.name));
   }
 
-  /** Forgets all invocations, and starts no more. The executor stops them when it is detached. */
+  /** Forgets all invocations and starts no new ones. Running code stops when the owner detaches from the executor. */
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');

@@ -13,7 +13,7 @@ export type Address = readonly [name: string, child?: string];
 export type StepContext = {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly nowMs: number;
-  /** Reads the wall clock during the step. Without it, the clock stands still at `nowMs`. */
+  /** Reads the current wall-clock time. If omitted, time stays at `nowMs` for the whole step. */
   readonly wallMs?: () => number;
   readonly epoch: string;
   /**
@@ -38,7 +38,7 @@ export type StepContext = {
   ): void;
 };
 
-/** Returns the context for loading an actor without a step. It drops all log lines and events. */
+/** Returns a `StepContext` for loading an actor without running a step. It discards log lines and sent events. */
 export function createIdleContext(nowMs: number): StepContext {
   return { nowMs, epoch: '', token: 'read', log() {}, sendLater() {} };
 }
@@ -94,13 +94,13 @@ export class LiveActor implements xstate.SystemHost, Refs {
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
   #remote: Map<string, object> | null = null;
-  /** After the step: the first ref that has come here for each actor that this copy lacks, by its `sessionId`. */
+  /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
   #later: Map<string, WeakRef<object>> | null = null;
   /** The actors that took a transition for the event being delivered. */
   #moved: Actor[] = [];
   #microsteps = 0;
   #keys = 0;
-  /** The timers that this step has set, and the time from which their delays count. */
+  /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
   readonly #newTimers: LiveTimer[] = [];
   #delaysFromMs: number;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
@@ -148,8 +148,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Removes a timer and delivers its event. Rethrows any error from the machine. An event that the machine does not
-   * know goes to the outbox, which keeps it for code that does.
+   * Removes a timer and delivers its event. Rethrows any error from the machine. If the machine does not know the event
+   * type, the event goes to the outbox, where it waits as a dead letter for a later deploy.
    */
   fire(timer: LiveTimer): true {
     this.timers = this.timers.filter((one) => one !== timer);
@@ -162,7 +162,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return true;
   }
 
-  /** Reports whether a timer is for a running machine of this actor that knows its event nowhere. */
+  /** Reports whether a timer targets a running machine of this actor that handles its event in no state. */
   lacksEventOf({ id, from, to, event }: LiveTimer): boolean {
     if ((to !== undefined && to[0] !== this.name) || id?.startsWith('xstate.after.')) return false;
     const receiver = this.findActor(to === undefined ? from : to[1]);
@@ -324,8 +324,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Replaces the refs within a value that come from other copies of the actor. Each step and each invocation has its
-   * own copy. XState compares refs by identity, so each copy must see one ref for each actor.
+   * Replaces the actor refs in `value` with this in-memory copy's own refs. Each step and each invocation has its own
+   * copy of the actor. XState compares refs by identity, so a copy must see only one ref per actor.
    */
   withOwnRefs<T>(value: T): T {
     return replaceObjects(value, (one) => {
@@ -336,7 +336,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     });
   }
 
-  /** A callback can run for days and see many refs, so it remembers only those that it still holds. */
+  /** Returns the first ref seen with this `sessionId`. Refs are held weakly, because a callback may run for days. */
   #remember(ref: Actor): object {
     this.#later ??= new Map();
     const known = this.#remote?.get(ref.sessionId) ?? this.#later.get(ref.sessionId)?.deref();
@@ -368,8 +368,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /**
-   * Lets delays count from the present time, because the machine may have computed one from `Date.now()`. All timers of
-   * the step move together, so their order depends only on their delays.
+   * Makes the step's timers count from the current time, because the machine may have computed a delay from
+   * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
    */
   #followClock(): void {
     const passedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;

@@ -1,41 +1,39 @@
 import type { Declaration } from './record.ts';
 
 /**
- * This file matches the running work of a stored actor to the declarations of other code. XState's own ids cannot do
- * that: they contain a delay or a position, and a deploy may give either to another transition. docs/actors.md explains
- * the rules to users.
+ * After a deploy, this file matches an actor's running timers and children to their declarations (`after`, `invoke` or
+ * `spawnChild`) in the new code. XState's generated ids are not enough: they contain a delay or a position, which the
+ * deploy may have given to another declaration. docs/actors.md explains the rules.
  */
 
-/** The declarations of one machine of an actor, before and after a deploy. */
+/** The `after`, `invoke` and `spawnChild` declarations of one machine, before and after a deploy. */
 export type Change = {
   readonly before: readonly Declaration[];
   /** The ids of the declarations in `before` whose timer or child is running. */
   readonly running: ReadonlySet<string>;
-  /** The declarations of the active states in the new code. */
+  /** The declarations of the actor's active states, in the new code. */
   readonly after: readonly Declaration[];
-  /** The declarations of all other states in the new code. */
+  /** The declarations of the states that are not active, in the new code. */
   readonly inactive: readonly Declaration[];
-  /** Each state of the new code, by its path. An `entered` state is active, and was not active when it was stored. */
+  /** Classifies each state of the new code, by path: active before and after (`kept`), newly active, or inactive. */
   readonly states: ReadonlyMap<string, 'kept' | 'entered' | 'inactive'>;
-  /** The decisions of the migrations: the new id for an old one, or null to stop the work. */
+  /** Explicit matches from migrations: maps an old id to its new id, or to null to stop the timer or child. */
   readonly settled: ReadonlyMap<string, string | null>;
-  /** Whether an operator has replaced the state. Unclear work then stops. */
+  /** Whether an operator has overwritten the actor's state. If so, unmatched timers and children stop silently. */
   readonly isReplaced: boolean;
 };
 
-/** Thrown if a deploy leaves it unclear how running work goes on. */
+/** Thrown if a running timer or child cannot be matched unambiguously to a declaration in the new code. */
 class Unclear extends Error {}
 
-/**
- * A list of fields in which two declarations agree. It is undefined if it says too little about this declaration.
- */
+/** A matching rule: returns the fields that must be equal in two declarations, or undefined if it does not apply. */
 type Evidence = (one: Declaration) => readonly unknown[] | undefined;
 
 const unchanged: Evidence = ({ kind, name, src, logic, targets, body }) =>
   kind === 'after' ? [name, targets, body] : [src, logic, targets, body];
 const sameTransitions: Evidence = ({ targets, body }) => [targets, body];
 
-/** The evidence that two declarations are the same, strongest first. */
+/** The rules for matching an old `after` to a new one, strongest first. `CHILD_EVIDENCE` does the same for children. */
 const TIMER_EVIDENCE: readonly Evidence[] = [
   unchanged,
   sameTransitions,
@@ -54,9 +52,9 @@ const CHILD_EVIDENCE: readonly Evidence[] = [
 ];
 
 /**
- * Finds the declaration under which each timer and child goes on.
- * @returns the new id for each old id. Work without an entry stops
- * @throws Error if the match of running work is unclear. The message says how a migration can settle it
+ * Matches each running timer and child to its declaration in the new code.
+ * @returns the new id for each old id. A timer or child without an entry is stopped
+ * @throws Error if a match is ambiguous. The message says how a migration can resolve it
  */
 export function matchDeclarations(change: Change): ReadonlyMap<string, string> {
   const matcher = new Matcher(change);
@@ -69,7 +67,7 @@ export function matchDeclarations(change: Change): ReadonlyMap<string, string> {
   return matcher.matches;
 }
 
-/** Names a timer or a child in a message, such as `timer "xstate.after.500.order.open" (to closed)`. */
+/** Describes a timer or a child for error messages, such as `timer "xstate.after.500.order.open" (to closed)`. */
 export function formatDeclaration({ kind, id, src, targets, actions }: Declaration): string {
   const what = { after: 'timer', invoke: 'invocation', spawn: 'child' }[kind];
   const notes = [
@@ -83,10 +81,10 @@ export function formatDeclaration({ kind, id, src, targets, actions }: Declarati
 class Matcher {
   readonly matches = new Map<string, string>();
   readonly #change: Change;
-  /** The declarations on each side that have no partner yet. Old ones with running work come first. */
+  /** The old and new declarations that are still unmatched. Old ones with a running timer or child come first. */
   readonly #old: Set<Declaration>;
   readonly #new: Set<Declaration>;
-  /** Old declarations that resemble a new one, but not enough to give it their work. */
+  /** Maps an old declaration to a new one that is similar, but too different to take over its timer or child. */
   readonly #doubts = new Map<Declaration, Declaration>();
 
   constructor(change: Change) {
@@ -100,7 +98,7 @@ class Matcher {
     for (const old of this.#old) {
       const to = this.#change.settled.get(old.id);
       if (to === undefined) continue;
-      // The generated id of an `invoke` is a position, so it could point elsewhere after a later deploy.
+      // Look up an `invoke` only by its explicit id. A generated id is a position, which a later deploy may change.
       const next = [...this.#new].find(
         ({ kind, id, name }) => kind === old.kind && (kind === 'after' ? id : name) === to,
       );
@@ -116,8 +114,9 @@ class Matcher {
   }
 
   /**
-   * Stops the work of states that the actor has left and that the machine still has, because those were not renamed.
-   * Named logic may go on in the new state, so that it is not called again under another idempotency key.
+   * Drops the declarations of states that the actor has left but that still exist, since such a state was not renamed.
+   * An exception is named logic that the new state also invokes: restarting it would repeat its call under a new
+   * idempotency key.
    */
   dropLeft(): void {
     const { states, isReplaced, after } = this.#change;
@@ -129,7 +128,7 @@ class Matcher {
     }
   }
 
-  /** Pairs the declarations that agree in the evidence, unless a third one agrees, too. */
+  /** Matches the old and new declarations that agree under one rule. Ambiguous matches are left for later rules. */
   pairBy(kind: Declaration['kind'], evidence: Evidence): void {
     const keyOf = (one: Declaration) => {
       const fields = one.kind === kind ? evidence(one) : undefined;
@@ -152,7 +151,7 @@ class Matcher {
     }
   }
 
-  /** @throws Unclear if running work has no partner, and stopping it could be wrong */
+  /** Throws `Unclear` if a running timer or child is still unmatched, and stopping it could be a mistake. */
   checkRest(): void {
     const { running, before, states } = this.#change;
     for (const id of running)
@@ -162,7 +161,7 @@ class Matcher {
     for (const old of this.#old) {
       if (!running.has(old.id)) continue;
       const candidates = [...this.#new].filter((one) => one.kind === old.kind && this.#resembles(old, one));
-      // A state without its invocation could wait for ever, so only a migration may stop one.
+      // A state that loses its invocation could wait forever, so a migration must stop the invocation explicitly.
       const isAwaited = old.kind !== 'after' && states.get(old.state) === 'kept';
       if (candidates.length > 0 || isAwaited) throw buildUnclear(old, candidates);
     }
@@ -174,12 +173,12 @@ class Matcher {
     this.#new.delete(next);
   }
 
-  /** Work stays within its state. The states that a migration has left and entered count as one, with the scope null. */
+  /** Returns the state within which a declaration may be matched. All states that were left or entered share null. */
   #scopeOf({ state }: Declaration): string | null {
     return this.#change.states.get(state) === 'kept' ? state : null;
   }
 
-  /** Reports whether the differences between two paired declarations are an edit, and not a replacement. */
+  /** Reports whether `next` looks like an edited version of `old`, rather than an unrelated replacement. */
   #mayContinue(old: Declaration, next: Declaration): boolean {
     const hasSameTargets = isSame(old.targets, next.targets);
     if (old.kind === 'after') {
@@ -200,22 +199,22 @@ class Matcher {
     return old.state === next.state && old.name === next.name && !inactive.some(isCopy);
   }
 
-  /** Reports whether a new declaration without a partner could be an old one, after several edits at once. */
+  /** Reports whether the unmatched declaration `next` could be a heavily edited version of `old`. */
   #resembles(old: Declaration, next: Declaration): boolean {
     const scope = this.#scopeOf(old);
     const isInScope = scope === this.#scopeOf(next);
     if (old.kind !== 'after') return isInScope && (scope !== null || old.src === next.src);
     const hasSameTargets = isSame(old.targets, next.targets);
     if (!isInScope) return hasSameTargets && old.targets.length > 0 && scope !== null;
-    // An entered state starts its own timers, so the actor misses none.
+    // A newly entered state starts its own timers anyway, so only a nearly identical timer is a candidate.
     if (scope === null) return hasSameTargets && old.body === next.body;
     return old.name === next.name || old.targets.length > 0 === next.targets.length > 0;
   }
 }
 
 /**
- * Pairs declarations that look alike. Without functions they are interchangeable. Functions with the same text can
- * hold different variables, so they are paired only if the list has not changed around them.
+ * Pairs declarations that look identical. Those without functions are interchangeable, and are paired in order.
+ * Functions with the same source can capture different variables, so those are paired only if no id has changed.
  */
 function pairTwins(olds: readonly Declaration[], news: readonly Declaration[]): ReturnType<typeof zip> {
   const byId = (all: readonly Declaration[]) => all.toSorted((a, b) => (a.id < b.id ? -1 : 1));

@@ -5,11 +5,12 @@ import { UsageError } from '../util/usage.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 
-/** Stands for any machines. TypeScript then does not read the machine whose type it is still inferring. */
+/** An alias of `any`. As the default type argument, it avoids a circular reference to the machine being defined. */
 type Unchecked = MachineContext[string];
 
 /**
- * The result of a migration. Name it as the return type of the latest one, with the type of all machines.
+ * The result of a migration. Use it as the return type of the latest migration, to check the result against the current
+ * machine. `A` is the type of all your machines, and `T` names one of them.
  *
  * @example
  * migrate: { 2: ({ context }): Migrated<Actors, 'order'> => ({ value: 'settled', context: { cents: context.cents } }) }
@@ -18,15 +19,15 @@ export type Migrated<A = Unchecked, T extends keyof A = Unchecked> = {
   readonly value: unknown extends A ? unknown : SnapshotFrom<MachineOf<A, T>>['value'];
   readonly context: unknown extends A ? unknown : ContextFrom<MachineOf<A, T>>;
   /**
-   * Decides how running timers and invocations go on, by the ids that a read of the actor lists. Each gets the event of
-   * an `after`, the explicit `id` of an `invoke`, or null to stop it. Ids that the actor does not have are ignored.
+   * Maps the ids of running timers and invocations, as a read of the actor shows them, to the new code. Each value is
+   * the event type of an `after`, the explicit `id` of an `invoke`, or null to stop it. Unknown ids are ignored.
    */
   readonly running?: { readonly [id: string]: string | null };
-  /** The events of `after`s and the ids of `invoke`s to start now, if their states are active and they do not run. */
+  /** Timers (by event type) and invocations (by id) to start now, if their state is active and they are not running. */
   readonly start?: readonly string[];
 };
 
-/** The result of a chain of migrations. `settled` combines their `running`. */
+/** The combined result of several migrations. `settled` maps old timer and invocation ids to their final ids. */
 export type Migration = Pick<Required<Migrated>, 'value' | 'context' | 'start'> & {
   readonly settled: ReadonlyMap<string, string | null>;
 };
@@ -126,7 +127,7 @@ export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, 
   return { value, context, settled, start };
 }
 
-/** @throws Error if `running` or `start` has the wrong shape */
+/** Validates the `running` and `start` fields of a migration's result, and returns `running` as a map. */
 function readRunning(
   { running = {}, start = [] }: Migrated,
   version: string,

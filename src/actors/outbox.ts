@@ -5,46 +5,46 @@ import type { JobCause } from './executor/protocol.ts';
 import { type Edit, formatName, type StepResult } from './step.ts';
 import type { ActorStore } from './store.ts';
 
-/** A mailbox is full when this many messages, or this many characters of events, wait in the store. */
+/** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
 const FULL = { messages: 100_000, characters: 1_000_000_000 } as const;
-/** The most that is in memory for all receivers together. Each window may exceed its share by one message. */
+/** The limit on messages loaded into memory, for all receivers together. Each batch may exceed it by one message. */
 const IN_MEMORY = { messages: 4096, characters: 16_000_000 } as const;
-/** A new window gets this part of the free room, so that busy receivers leave room for the others. */
+/** The fraction of the free memory budget that one batch may use, so that a busy receiver cannot starve the others. */
 const WINDOW_SHARE = 1 / 16;
 
-/** The messages of one receiver that are being read from the store, delivered or committed. */
+/** A batch of one receiver's messages, from the time it is read from the store until its deliveries are committed. */
 type Window = {
-  /** The number of messages whose jobs have not finished. */
+  /** The number of messages in the batch whose delivery has not finished. */
   open: number;
-  /** The room that the window takes in memory. */
+  /** The batch's share of the memory budget, in messages and in characters. */
   messages: number;
   characters: number;
-  /** Set when the remaining messages must not be delivered now. They stay in the store. */
+  /** Set if delivery has stopped for the rest of the batch. Those messages stay in the store. */
   isHolding: boolean;
 };
 
-/** What the owner knows about the stored messages of one receiver. */
+/** The message counts and the delivery state for one receiver. The messages themselves are in the store. */
 type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] } & {
-  /** Whether there are dead letters that this owner has not offered to its code yet. */
+  /** Whether there are dead letters that this owner has not yet tried to redeliver. */
   hasUntried: boolean;
-  /** The id of the latest dead letter that this owner has offered in vain. */
+  /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
   tried: string | null;
-  /** The receiver cannot take its next message. The mailbox waits for the receiver's next step. */
+  /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
   isBlocked: boolean;
   /** The number of uncommitted changes that discard messages of this mailbox. */
   discards: number;
   window: Window | null;
-  /** The reasons for dead letters that the log has already. */
+  /** The dead-letter reasons already logged for this receiver, so that each is logged only once. */
   logged?: Set<string>;
 };
 
-/** The fields of a change that update the receiver's stored messages. */
+/** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
 type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'discarded'>;
 
 export type OutboxHost = {
   /**
    * Queues a job that delivers the message. The jobs of one receiver must run in order.
-   * @returns false if the job is queued only later. The window then ends with this message, so that no other passes it
+   * @returns false if queuing is delayed. The batch then ends with this message, so that no later one overtakes it
    */
   deliver(message: OutboxMessage): boolean;
   notify(notice: Notice): void;
@@ -53,19 +53,19 @@ export type OutboxHost = {
 /**
  * Delivers the messages between top-level actors (the transactional outbox pattern). A message is stored atomically
  * with the sender's step and deleted atomically with the receiver's step, so it is processed exactly once. Each
- * receiver gets its messages in commit order. If it cannot take one now, all later ones wait.
+ * receiver gets its messages in commit order. If it cannot process one yet, all later ones wait.
  *
- * Messages stay in the store. For each receiver, the outbox has counts and at most one window of messages. It reads the
- * next window when the previous one is committed, so the store always returns the oldest messages and needs no cursor.
+ * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`Window`). It
+ * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
  *
- * A message that the receiver's code does not know becomes a dead letter, and later messages pass it. Only a new owner
- * can have new code. So each owner offers each dead letter once, before the receiver's other messages.
+ * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
+ * arrives only with a new owner, so each owner retries each dead letter once, before other messages.
  */
 export class Outbox {
   readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
   readonly #host: OutboxHost;
   readonly #mailboxes = new Map<string, Mailbox>();
-  /** The mailboxes that wait for room in memory, in the order of their arrival. */
+  /** The mailboxes that have messages to load and are waiting for memory budget, oldest first. */
   readonly #ready = new Set<Mailbox>();
   readonly #free: { messages: number; characters: number } = { ...IN_MEMORY };
   #isFilling = false;
@@ -80,7 +80,7 @@ export class Outbox {
     return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
   }
 
-  /** The numbers of messages that wait for their receivers, and of dead letters. */
+  /** The total number of messages waiting for delivery, and the total number of dead letters (`undelivered`). */
   get counts(): { readonly waiting: number; readonly undelivered: number } {
     const counts = { waiting: 0, undelivered: 0 };
     for (const { waiting, undelivered } of this.#mailboxes.values()) {
@@ -90,7 +90,7 @@ export class Outbox {
     return counts;
   }
 
-  /** Counts messages that the store has reported, and starts delivering them. */
+  /** Adds newly stored messages to their receivers' counts, and starts delivering them. */
   add(arrivals: readonly MailboxCounts[]): void {
     for (const { to, waiting, characters, undelivered } of arrivals) {
       const mailbox = this.#mailboxes.get(to) ?? createMailbox(to);
@@ -104,12 +104,12 @@ export class Outbox {
     this.#fill();
   }
 
-  /** Reports whether an actor's mailbox is full, in this process or in another. */
+  /** Reports whether an actor's mailbox is full, even if another process owns the actor. */
   isFull(name: string): boolean {
     return this.#isFull(name) || this.#store.share?.isFull(name) === true;
   }
 
-  /** Tries the messages again that an actor has held. */
+  /** Resumes delivery to an actor that earlier could not process its next message. */
   resume(name: string): void {
     const mailbox = this.#mailboxes.get(name);
     if (!mailbox?.isBlocked) return;
@@ -118,14 +118,14 @@ export class Outbox {
     this.#fill();
   }
 
-  /** Reports whether the jobs that deliver messages to this actor must leave them in the store. */
+  /** Reports whether delivery to this actor has stopped, so that its queued messages must stay in the store. */
   isHolding(name: string): boolean {
     return this.#mailboxes.get(name)?.window?.isHolding === true;
   }
 
   /**
-   * Records the result of any job, before its commit.
-   * @returns what the job's change must do with the actor's stored messages; null for nothing
+   * Updates the actor's mailbox with a job's result, before that result is committed.
+   * @returns the changes to the actor's stored messages that the commit must include, or null if there are none
    */
   settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
     const isDeletion = cause.type === 'remove' && result.refusal === undefined;
@@ -134,7 +134,7 @@ export class Outbox {
     if (result.isDiscarding || (isDeletion && mailbox !== undefined)) {
       mailbox ??= createMailbox(name);
       this.#mailboxes.set(name, mailbox);
-      // Messages that a deleted actor could not take would create it again, and block it again.
+      // If the deleted actor was blocked, drop its waiting messages too. They would recreate it and block it again.
       const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'undelivered';
       if (isDeletion) this.#logLoss(mailbox, discarded);
       mailbox.discards += 1;
@@ -147,8 +147,8 @@ export class Outbox {
   }
 
   /**
-   * Records that a job has finished.
-   * @param change what `settle` has returned for the job, now committed
+   * Updates the mailbox counts after a job has finished, and continues delivery.
+   * @param change the committed changes that `settle` returned for the job
    */
   finish(name: string, cause: JobCause | Edit, change: MailboxChange = {}): void {
     if (cause.type !== 'message' && change.discarded === undefined) return;
@@ -212,7 +212,7 @@ export class Outbox {
     return waiting >= FULL.messages || characters >= FULL.characters;
   }
 
-  /** Queues a mailbox for its next window if it has messages to deliver, and forgets it if it is empty. */
+  /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
   #schedule(mailbox: Mailbox): void {
     const isBusy = mailbox.window !== null || mailbox.discards > 0;
     if (!isBusy && !mailbox.isBlocked && (mailbox.waiting > 0 || mailbox.hasUntried)) {
@@ -223,7 +223,7 @@ export class Outbox {
     if (!isBusy && mailbox.waiting + mailbox.undelivered === 0) this.#mailboxes.delete(mailbox.to);
   }
 
-  /** Opens windows while there is room. A store may answer at once, which calls this method again. */
+  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store answers synchronously. */
   #fill(): void {
     if (this.#isFilling) return;
     this.#isFilling = true;
@@ -287,13 +287,13 @@ function createMailbox(to: string): Mailbox {
   };
 }
 
-/** The room to reserve while the store reads a window. The store returns at least one message, however large. */
+/** Estimates the characters to reserve for a batch before reading it. A batch has at least one message, of any size. */
 function estimateSize({ waiting, characters }: Mailbox, limit: number, share: number): number {
   const mean = characters / waiting;
   return Math.ceil(Math.max(mean, Math.min(share, limit * mean)));
 }
 
-/** Updates the counts after a committed delivery. A discard may have reset them while the message was in memory. */
+/** Updates the counts after a committed delivery. They are clamped at 0, because a discard may have reset them. */
 function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }: MailboxChange): void {
   if (taken === undefined && kept === undefined) return;
   if (message.isUndelivered) {

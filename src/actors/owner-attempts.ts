@@ -3,41 +3,42 @@ import type { Job, JobQueue, LoadedActor } from './owner-queue.ts';
 import { type Edit, formatName } from './step.ts';
 import type { ActorStore } from './store.ts';
 
-/** A step is suspended after this many counted attempts. Its first attempt is not counted. */
+/** An actor is suspended after this many recorded attempts of one step. The very first attempt is not recorded. */
 export const MAX_COUNTED_ATTEMPTS = 4;
 
-/** What a record says about a step. It is stored in the field `hash`. */
+/** The kinds of attempt records. The kind is stored in the `hash` field of an idempotency record. */
 const BEGUN = 0;
 const SUSPENDED = 1;
-/** The step has ended without a commit, for example with a dead letter. It needs no further records. */
+/** The step ran without a crash but changed nothing, as with a dead letter. Later attempts are not recorded. */
 const HARMLESS = 2;
 
 const NO_EDIT: Edit = { type: 'attempt', invocations: new Map() };
 
 type AttemptsHost = {
-  /** The fingerprint of the code. Other code gets new attempts. */
+  /** A hash of the deployed machines. It is part of each record's key, so changing them resets the counts. */
   readonly fingerprint: number;
-  /** Commits an edit together with an idempotency record, ahead of the actor's queued jobs. */
+  /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
   record(actor: LoadedActor, edit: Edit, key: IdempotencyKey, hash: number, done: () => void): void;
 };
 
-/** A step whose attempt is being counted. `number` is that of its next record. */
+/** A step whose attempts are being counted. `number` is the sequence number of its next attempt record. */
 type Counted = { readonly job: Job; readonly key: string; number: number; attempts: number };
 
 /**
- * Counts the attempts of steps that a new owner inherits. A step that ends or deposes its owner commits nothing, so each
- * new owner would run it again. Its attempt is therefore committed first, and a step with too many is suspended.
+ * Protects against crash loops. A step that crashes or blocks its process commits nothing, so each new owner would run
+ * it again. A new owner therefore commits an attempt record before it repeats such a step, and suspends the actor after
+ * too many attempts.
  *
- * The counts are idempotency records: they need no row, which a new actor lacks, and they expire by themselves.
+ * Attempts are stored as idempotency records, because those expire by themselves and work before the actor exists.
  */
 export class StepAttempts {
   readonly #store: ActorStore;
   readonly #queue: JobQueue;
   readonly #host: AttemptsHost;
   readonly #counted = new Map<Job, Counted>();
-  /** The steps with an earlier counted attempt. Only the first one runs, so that no other shares its blame. */
+  /** Steps with an earlier recorded attempt. They run one at a time, so that a crash is blamed on the right one. */
   readonly #suspects = new Set<Counted>();
-  /** The actors that have had such a step. Each of their inherited steps is counted by itself. */
+  /** The actors that have had a step in `#suspects`. Each of their repeated steps gets its own attempt record. */
   readonly #suspectedActors = new Set<string>();
 
   constructor(store: ActorStore, queue: JobQueue, host: AttemptsHost) {
@@ -47,8 +48,8 @@ export class StepAttempts {
   }
 
   /**
-   * Commits an attempt of the actor's first job, and then schedules the actor again.
-   * @param key identifies the job's timer, message or invocation
+   * Commits an attempt record for the actor's first queued job, and then lets the actor run.
+   * @param key identifies the timer, message or invocation that triggered the job
    */
   begin(job: Job, key: string): void {
     const counted = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
@@ -56,20 +57,23 @@ export class StepAttempts {
     this.#lookUp(counted);
   }
 
-  /** Reports whether `begin` was called with this job. */
+  /** Reports whether the attempts of this job are already being counted. */
   has(job: Job): boolean {
     return this.#counted.has(job);
   }
 
   /**
-   * Reports whether the attempt of this job also stands for the inherited steps that follow it in its turn. If one of
-   * them ends the owner, the job is lost with it, and the next owner counts them one by one.
+   * Reports whether this job's attempt record also covers the actor's next steps in the same batch. If one of those
+   * crashes the process, this job stays uncommitted too, and the next owner records each step separately.
    */
   coversTurn(job: Job): boolean {
     return this.#counted.has(job) && !this.#suspectedActors.has(job.actor.name);
   }
 
-  /** @param isHarmless the step has run, and has nothing to commit. So later owners will run it again */
+  /**
+   * Stops counting a finished job, and lets the next suspected step run.
+   * @param isHarmless true if the step ran but committed nothing, so that later owners will run it again
+   */
   finish(job: Job, isHarmless: boolean): void {
     const counted = this.#counted.get(job);
     if (counted === undefined) return;
@@ -77,7 +81,7 @@ export class StepAttempts {
     if (isHarmless && counted.attempts > 0) this.#record(counted, NO_EDIT, HARMLESS);
     const [first] = this.#suspects;
     if (!this.#suspects.delete(counted)) return;
-    // The job has left its queue while it waited for another suspect.
+    // The job was removed from its queue before its turn as a suspect came. Just let its actor continue.
     if (counted !== first) return this.#queue.schedule(job.actor);
     const [next] = this.#suspects;
     if (next !== undefined) this.#attempt(next);
@@ -134,7 +138,7 @@ export class StepAttempts {
   }
 }
 
-/** A client's key cannot contain a newline, so these keys collide with none. */
+/** Builds the idempotency key of an attempt record. It contains newlines, so it cannot collide with a client's key. */
 function buildKey({ job, key, number }: Counted): IdempotencyKey {
   return { clientId: `${job.actor.name}\n${key}\nattempt ${number}`, number: 0, ackedBelow: 0 };
 }

@@ -8,31 +8,31 @@ type BackPressureHost = Pick<OwnerHost, 'timers' | 'notify'> & {
   readonly outbox: Outbox;
 };
 
-/** A sender whose step has met a full mailbox. */
+/** An actor that is waiting because its step sent an event to a full mailbox. */
 type Sender = { readonly receiver: string; hasChanged(): boolean; resume(): void };
 
 const TIMER = 'full mailboxes';
-/** The owner polls, because the receiver may belong to another process. */
+/** How often to check whether full mailboxes have room. Polling is needed because another process may own them. */
 const POLL_MS = 250;
 
-/** Lets the senders of a full mailbox wait until it has room. Their steps then run again. */
+/** Blocks actors that send to a full mailbox until it has room. Their steps then run again. */
 export class BackPressure {
   readonly #host: BackPressureHost;
   readonly #senders = new Map<string, Sender>();
-  /** The full mailboxes that the log has already. */
+  /** The receivers whose full mailbox has been logged, so that each is logged only once. */
   readonly #logged = new Set<string>();
 
   constructor(host: BackPressureHost) {
     this.#host = host;
   }
 
-  /** Resumes the delivery of a message that has gone back to the store. The actor takes other events meanwhile. */
+  /** Delays the actor's incoming messages until the mailbox of `receiver` has room. Its other events still run. */
   holdMessage(name: string, receiver: string): void {
     const resume = () => this.#host.outbox.resume(name);
     this.#add(`message ${name}`, { receiver, hasChanged: () => false, resume });
   }
 
-  /** Gives an actor no turn while this job is its first. An operator can still pause or delete the actor. */
+  /** Blocks the job's actor until the mailbox of `receiver` has room. The actor can still be paused or deleted. */
   holdJob(job: Job, receiver: string): void {
     const { actor } = job;
     const { row } = actor;

@@ -8,27 +8,27 @@ import { splitName } from './record.ts';
 import type { Issue } from './schemas.ts';
 import type { Checked } from './step.ts';
 
-/** An asynchronous schema that takes longer refuses the event, so that the later ones go on. */
+/** The time limit for an asynchronous schema. After it, the event is rejected, so that later events are not blocked. */
 const SCHEMA_TIMEOUT_MS = 30_000;
-/** The wait before a call is repeated that the executor could not answer. */
+/** The delay before validation is retried, if the executor was unavailable. */
 const RETRY_MS = 200;
 const MAX_PROBLEM_LENGTH = 2000;
 
 /**
- * Validates external events before their delivery, as the HTTP server validates the events of clients. A step cannot do
- * that, because a schema may be asynchronous.
+ * Validates external events, which applications send with the SQL function `actorum.send`, before they are delivered.
+ * This cannot happen inside the step, because a schema may be asynchronous.
  */
 export class ExternalValidator {
   readonly #host: OwnerHost;
   readonly #results = new WeakMap<OutboxMessage, Checked>();
-  /** The timers of the calls that the executor has not answered. */
+  /** The names of the timeout timers of the pending validation calls. */
   readonly #timers = new Set<string>();
 
   constructor(host: OwnerHost) {
     this.#host = host;
   }
 
-  /** Returns what `checkAll` has found; undefined for the event of an actor. */
+  /** Returns a message's validation result from `checkAll`, or undefined if the message is not external. */
   get(message: OutboxMessage): Checked | undefined {
     return this.#results.get(message);
   }
@@ -49,7 +49,7 @@ export class ExternalValidator {
     this.#timers.clear();
   }
 
-  /** Returns null if the machine's schemas must decide. */
+  /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
   #checkWithoutSchema({ to, event: text }: OutboxMessage): Checked | null {
     const type = this.#host.types.get(splitName(to)[0]);
     const event: unknown = JSON.parse(text);
@@ -57,7 +57,7 @@ export class ExternalValidator {
       return { problem: 'an event must be an object with a type, which does not begin with "xstate."' };
     const fault = findJsonFault(text, event, 'the event');
     if (fault !== null) return { problem: fault };
-    // The step reports an unknown type.
+    // Accept the event if the actor type is unknown. The step that delivers it reports that error.
     if (type === undefined) return {};
     if (type.schemas !== null) return null;
     return knowsEvent(type.machine, event.type)
@@ -67,7 +67,7 @@ export class ExternalValidator {
         };
   }
 
-  /** Calls the executor. `next` is called when the message has its result, or when the call should be repeated. */
+  /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
   #runSchemas(message: OutboxMessage, next: () => void): void {
     const { executor, timers } = this.#host;
     const [type, id] = splitName(message.to);

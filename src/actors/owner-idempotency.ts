@@ -21,22 +21,22 @@ export type Request = {
   /** The key used to detect retries, or null if the request will never be retried. */
   readonly idempotencyKey: IdempotencyKey | null;
   /**
-   * Set if the caller has chosen `idempotencyKey`. A refusal leaves that key unused, so it is recorded under
-   * `refusalKey` instead. That key is null for a request without copies.
+   * Set if the caller chose `idempotencyKey`. A rejection must not use up that key, so it is stored under `refusalKey`,
+   * which all forwarded duplicates of the request share. `refusalKey` is null if there can be no duplicates.
    */
   readonly plain?: { readonly refusalKey: IdempotencyKey | null } | undefined;
   /** A hash of the request's contents, used to detect an idempotency key that is reused for a different request. */
   readonly hash: number;
   /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
   readonly ifIndex: number | undefined;
-  /** The request is refused if its step has not started by this wall-clock time, because its client stops waiting. */
+  /** The wall-clock deadline for starting the step. A later request is rejected, as its client will soon give up. */
   readonly startByMs: number;
   readonly reply: Reply;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
 };
 
-/** The hash of an external event. It matches any request, because `jsonb` does not keep the text of an event. */
+/** A request hash that matches every request. External events use it, because `jsonb` does not preserve their text. */
 const ANY_REQUEST = 0;
 
 type DeduplicatorHost = {
@@ -58,7 +58,7 @@ export class Deduplicator {
     this.#host = host;
   }
 
-  /** @see Owner.request */
+  /** Queues a request, or makes it wait for an in-flight request with the same key. See `Owner.request`. */
   admit(
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
@@ -99,14 +99,14 @@ export class Deduplicator {
   }
 
   /**
-   * Admits an external event that has an idempotency key.
-   * @param submit queues its job
-   * @returns false if it waits for another request with the same key
+   * Deduplicates an external event by its idempotency key.
+   * @param submit queues the job that delivers the event
+   * @returns false if the event must wait for an in-flight request with the same key
    */
   admitMessage(to: string, key: string, submit: (request: Request) => void): boolean {
     const idempotencyKey = scopeToTarget({ clientId: escapeKey(key), number: 0, ackedBelow: 0 }, to);
     const release = this.#claim(idempotencyKey, () => {
-      // Otherwise the actor has moved, and its new owner delivers the event.
+      // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
       if (this.#host.canSubmit(to)) this.admitMessage(to, key, submit);
     });
     if (release === null) return false;
@@ -123,8 +123,8 @@ export class Deduplicator {
   }
 
   /**
-   * Marks a key as in flight, and returns the function that releases it. Returns null if it is in flight already.
-   * `resume` is then called at its release.
+   * Marks an idempotency key as in flight, and returns the function that releases it. If the key is already in flight,
+   * returns null, and calls `resume` once the key is released.
    */
   #claim(key: IdempotencyKey, resume: (index: number) => void): ((index: number) => void) | null {
     const id = `${key.number} ${key.clientId}`;

@@ -6,24 +6,24 @@ import type { OwnerHost } from './ports.ts';
 import type { ActorStore } from './store.ts';
 
 const TIMER = 'index fill';
-/** The rate of a fill: so many actors are loaded after each pause, once most of the previous ones are committed. */
+/** The rate limit of an index backfill: the number of actors per page, and the pause between pages. */
 const PAGE = { actors: 200, pauseMs: 10 } as const;
-/** The pause before a sweep that confirms the previous one. */
+/** The pause before the next pass, which checks that the previous pass has missed no actor. */
 const SWEEP_PAUSE_MS = 1000;
 
-/** One pass over the actors of all types that have indexes. */
+/** One backfill pass over the actors of all types that have indexes. */
 type Sweep = {
-  /** The types that it has not finished, and the name of the last actor that it has seen of the first one. */
+  /** The actor types still to scan. `after` is the name of the last actor scanned in the first of them. */
   readonly types: ActorType[];
   after: string | null;
-  /** Whether it also visits the actors for which a function has failed. A deploy may have fixed the cause. */
+  /** Whether to also reindex actors whose index function failed earlier. A deploy may have fixed the cause. */
   readonly retriesFailed: boolean;
   hasFound: boolean;
 };
 
 /**
- * Fills the indexes: it queues an `index` job for each actor whose fields other code has computed. It sweeps until it
- * finds none, and then sets no timer.
+ * Backfills the secondary indexes: queues an `index` job for each actor whose indexed fields are missing or outdated.
+ * It repeats the scan until it finds no such actor.
  */
 export class IndexFill {
   readonly #store: ActorStore;
@@ -31,7 +31,7 @@ export class IndexFill {
   readonly #queue: JobQueue;
   #sweep: Sweep | null = null;
   #latest: readonly string[] = [];
-  /** The number of adoptions and of reloads of the code when the fill began. */
+  /** The number of partition takeovers plus code reloads when the backfill started. A change restarts the backfill. */
   #changes = -1;
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
@@ -40,7 +40,7 @@ export class IndexFill {
     this.#queue = queue;
   }
 
-  /** Begins a fill, unless this owner has the same actors and the same code as at the previous call. */
+  /** Starts a backfill, unless no actors were taken over and no code was reloaded since the previous call. */
   start(): void {
     const changes = (this.#store.share?.adoptions() ?? 0) + this.#host.types.replacements;
     if (changes === this.#changes) return;
@@ -67,7 +67,7 @@ export class IndexFill {
   #advance(sweep: Sweep): void {
     const [type] = sweep.types;
     if (type === undefined) return sweep.hasFound ? this.#beginSweep(false, SWEEP_PAUSE_MS) : this.stop();
-    // A slow store slows the fill down. A few busy actors do not.
+    // Wait while more than half a page of actors is still busy, so that the backfill slows down with the store.
     if (2 * this.#latest.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
       return this.#pause(sweep, PAGE.pauseMs);
     const select = ({ stamp }: ActorSummary) =>

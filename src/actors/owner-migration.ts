@@ -7,22 +7,22 @@ import type { ActorStore } from './store.ts';
 import { resolveNodes } from './xstate-internals.ts';
 
 const TIMER = 'actor migration';
-/** The rate of the pass: so many actors are loaded after each pause. */
+/** The rate limit of the background migration: the number of actors per page, and the pause between pages. */
 const PAGE = { actors: 50, pauseMs: 100 } as const;
 
 /**
- * Passes once over the idle actors that earlier code has stored, and queues a job for each. The step stores an actor
- * only if its migration starts a timer or an invocation. All others stay as they are, so a rollback remains possible.
+ * Scans once for actors that older code has stored, and queues a `migrate` job for each. The job saves an actor only if
+ * its migration starts a timer or an invocation. Other actors stay unchanged, so a rollback remains possible.
  */
 export class MigrationPass {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
   readonly #queue: JobQueue;
-  /** The types that this pass has not finished, and the name of the last actor that it has seen of the first one. */
+  /** The actor types still to scan. `#after` is the name of the last actor scanned in the first of them. */
   #types: ActorType[] = [];
   #after: string | null = null;
   #latest: readonly string[] = [];
-  /** The store's count of adoptions when this pass began. */
+  /** The number of partition takeovers when this scan started. A later takeover causes another scan. */
   #adoptions: number | null = null;
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
@@ -52,7 +52,7 @@ export class MigrationPass {
     }
     const [type] = this.#types;
     if (type === undefined) return share && this.#pause();
-    // A slow store slows the pass down. A few busy actors do not.
+    // Wait while more than half a page of actors is still busy, so that the scan slows down with the store.
     if (2 * this.#latest.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
       return this.#pause();
     const select = (summary: ActorSummary) => summary.status === 'active' && mayStartWork(type, summary);
@@ -71,10 +71,10 @@ function canStartWork({ machine, childrenHaveWork }: ActorType): boolean {
   return childrenHaveWork || hasWork(machine);
 }
 
-/** Reports whether loading may make a state active that the stored actors of a group are not in. */
+/** Reports whether actors with this version and state could enter a new state when the current code loads them. */
 function mayStartWork({ machine, version, childrenHaveWork }: ActorType, summary: ActorSummary): boolean {
   if (summary.version !== version) return isLater(version, summary.version);
-  // The index does not have the versions and states of children.
+  // The summary does not show the versions and states of children, so assume that a child may start work.
   if (childrenHaveWork) return true;
   const value = JSON.parse(summary.value);
   return (resolveNodes(machine, value) ?? []).some(({ path }) => !isActiveIn(value, path));

@@ -16,7 +16,7 @@ export type Job = {
   readonly request: Request | undefined;
   /** If set, the job's step fails with this fault, and runs no user code. */
   fault: Fault | null;
-  /** An earlier owner may have begun this step, and the attempt is not counted yet. See `StepAttempts`. */
+  /** Set if a previous owner may have crashed during this step, so that the attempt must be recorded first. */
   isRepeat: boolean;
 };
 
@@ -31,17 +31,17 @@ export type LoadedActor = {
   index: number | null;
   /** The result of the actor's latest step. When this result is committed, `index` is updated. */
   latest: StepReport | null;
-  /** The jobs that have no result yet, in order. */
+  /** The actor's jobs that have no result yet, oldest first. */
   queue: Job[];
-  /** How many of the first jobs are in the executor. */
+  /** The number of jobs at the front of `queue` that have been sent to the executor. */
   running: number;
-  /** The actor waits for its turn, is taking it, or waits for a commit before it. */
+  /** Whether the scheduler already has this actor: it is waiting to run, running, or waiting for a commit. */
   isScheduled: boolean;
-  /** The actor's latest turn took long. */
+  /** Whether the actor's latest turn (its consecutive steps in one batch) took at least `SLOW_MS`. */
   isSlow: boolean;
-  /** The mean duration of a step in the latest turn. */
+  /** The mean duration of the actor's steps in its latest batch. */
   latestStepMs: number;
-  /** The expected duration of a step. It is the shorter mean of the two latest turns, so one pause does not raise it. */
+  /** The expected step duration: the lower mean of the actor's last two batches, so that one outlier has no effect. */
   stepMs: number;
   /** The number of this actor's jobs that are loading, queued, or waiting to be committed. */
   jobs: number;
@@ -51,28 +51,29 @@ export type LoadedActor = {
   writes: number;
 };
 
-/** The maximum number of actors that wait for their turn before the owner stops fetching due timers. */
+/** The owner stops fetching due timers while this many actors are waiting to run. */
 export const MAX_BATCH = 1000;
-/** An actor counts as slow after a turn of this length. */
+/** An actor counts as slow if its steps in one batch take at least this long. */
 const SLOW_MS = 50;
 const SLOW_TIMER = 'slow actors';
 
 /**
- * Keeps a queue of jobs for each actor, and lets the actors take turns (round robin). So a flood of events delays only
- * their receiver. While other actors have work, slow actors get at most half of the executor's time.
+ * Keeps a job queue per actor, and schedules the actors round-robin, so a flood of events delays only its receiver. A
+ * turn is one actor's consecutive steps in a batch. Slow actors get at most half of the executor's time while other
+ * actors have work.
  */
 export class JobQueue {
   readonly #store: ActorStore;
   readonly #host: OwnerHost;
   readonly #actors = new TransientMap<string, LoadedActor>();
-  /** The actors whose first job the owner has not looked at yet. */
+  /** The scheduled actors whose next job has not been examined yet. Some jobs finish without the executor. */
   #arrived: LoadedActor[] = [];
-  /** The actors that wait for the executor. */
+  /** The actors that are waiting for the executor. Slow actors wait separately, in `#slow`. */
   readonly #ready: LoadedActor[] = [];
   readonly #slow: LoadedActor[] = [];
-  /** The other actors have the executor to themselves for as long as the latest slow step took. */
+  /** Set while slow actors must wait. After a slow actor's turn, the other actors get the executor for equally long. */
   #isSlowWaiting = false;
-  /** Whether an actor that is not slow has had a turn since the latest slow turn. */
+  /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
   #hasCompany = false;
 
   constructor(store: ActorStore, host: OwnerHost) {
@@ -80,7 +81,7 @@ export class JobQueue {
     this.#host = host;
   }
 
-  /** The number of actors that wait for their turn. */
+  /** The number of actors that are waiting to run. */
   get length(): number {
     return this.#arrived.length + this.#ready.length + this.#slow.length;
   }
@@ -89,7 +90,7 @@ export class JobQueue {
     return this.#arrived.length > 0;
   }
 
-  /** Whether `takeTurns` would return an actor. */
+  /** Whether any actor is ready to be sent to the executor. */
   get hasTurns(): boolean {
     return this.#ready.length > 0 || (this.#slow.length > 0 && !this.#isSlowWaiting);
   }
@@ -121,7 +122,7 @@ export class JobQueue {
 
   /**
    * Loads the actor, and then queues a job for it.
-   * @returns false if the job is dropped
+   * @returns false if the job is dropped because the actor is moving to another process
    */
   submit(name: string, cause: JobCause | Edit, request?: Request, isRepeat = false): boolean {
     // Drop an internal job if the actor is moving to another process. The timer, message or invocation behind the job
@@ -150,13 +151,13 @@ export class JobQueue {
     return true;
   }
 
-  /** Creates a job that is in no queue. The actor stays in memory until `finish` is called with it. */
+  /** Creates a job without queuing it. The actor stays in memory until the job is passed to `finish`. */
   createJob(actor: LoadedActor, cause: JobCause | Edit, request?: Request): Job {
     actor.jobs += 1;
     return { id: this.#host.executor.createId(), actor, cause, request, fault: null, isRepeat: false };
   }
 
-  /** Lets the owner look at the actor's first job, if it has one. */
+  /** Schedules the actor if it has queued jobs, and wakes the owner. */
   schedule(actor: LoadedActor): void {
     actor.isScheduled = actor.queue.length > 0;
     if (!actor.isScheduled) return;
@@ -164,32 +165,32 @@ export class JobQueue {
     this.#host.wake();
   }
 
-  /** Returns the actors whose first job is new. Pass each to `schedule` or `lineUp` afterwards. */
+  /** Removes and returns the newly scheduled actors. The caller must pass each to `schedule` or `lineUp`. */
   takeArrivals(): readonly LoadedActor[] {
     const arrived = this.#arrived;
     if (arrived.length > 0) this.#arrived = [];
     return arrived;
   }
 
-  /** Lets an actor wait for the executor. */
+  /** Adds an actor to the queue for the executor. */
   lineUp(actor: LoadedActor): void {
     (actor.isSlow ? this.#slow : this.#ready).push(actor);
   }
 
-  /** Returns the actors whose turn it is: up to `limit` of them, or one slow actor. */
+  /** Removes and returns the actors that run next: either one slow actor, or up to `limit` fast actors. */
   takeTurns(limit: number): readonly LoadedActor[] {
     if (this.#slow.length > 0 && !this.#isSlowWaiting) return this.#slow.splice(0, 1);
     this.#hasCompany ||= this.#ready.length > 0;
     return this.#ready.splice(0, limit);
   }
 
-  /** Puts actors back at the front of the line, because the batch has ended before their turn. */
+  /** Puts actors back at the front of the queue for the executor, because the batch ended before they ran. */
   returnTurns(actors: readonly LoadedActor[]): void {
     this.#ready.unshift(...actors.filter(({ isSlow }) => !isSlow));
     this.#slow.unshift(...actors.filter(({ isSlow }) => isSlow));
   }
 
-  /** Records how long the steps of a turn took. After a slow one, the next slow one waits if other actors have work. */
+  /** Records how long an actor's steps took. If they were slow and other actors have work, all slow actors pause. */
   noteTurn(actor: LoadedActor, steps: readonly StepReport[]): void {
     const { timers, wake } = this.#host;
     const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);

@@ -22,40 +22,41 @@ type TurnsHost = OwnerHost & {
   readonly outbox: Outbox;
   readonly attempts: StepAttempts;
   epochOf(name: string): string;
-  /** The wall-clock time at which this process last took actors over. */
+  /** Returns the wall-clock time at which this process last took over actors from another owner. */
   takenOverMs(): number;
   /**
-   * Takes the result of a job, which has left its queue.
-   * @param cause what the job has become: a `due` check that found a timer is `timer`, and an `expire` check is `remove`
+   * Receives the result of a job that has been removed from its queue.
+   * @param cause the job's final trigger: a `due` check that found a timer is `timer`, and an `expire` check is
+   * `remove`
    */
   complete(job: Job, cause: JobCause | Edit, result: StepResult | StepReport): void;
 };
 
-/** The steps of one actor that are in the executor. `jobs` is emptied when their results are no longer wanted. */
+/** One actor's steps that are running in the executor. `jobs` is emptied if their results must be ignored. */
 type RunningTurn = { readonly actor: LoadedActor; readonly turn: Turn; jobs: readonly Job[] };
 
-/** The most that is sent to the executor at once. A batch has at least one step, however large. */
+/** The size limits of one batch for the executor. A batch always has at least one step, however large. */
 const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
 const MAX_TURN_STEPS = 128;
-/** The causes that the node runs by itself never reach the user's machine. */
+/** A dummy step context for `pause`, `remove` and `discard`, which never run the user's machine. */
 const NO_CONTEXT = createIdleContext(0);
 const STOPPING: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
 const SWEEP_TIMER = 'waiting jobs';
-/** A job that is still waiting at the second sweep has waited for at least this long. */
+/** The interval between checks for jobs that wait too long. A job counts as old once two checks have seen it. */
 const SWEEP_MS = 125;
 
 /**
- * Runs the queued jobs: in the node those that need no user code, and the others in the executor, one batch at a time.
- * Jobs stay in their queues until they have a result, so the end of an executor loses none.
+ * Runs the queued jobs. Jobs without user code run in the node, and all others in the executor, one batch at a time. A
+ * job stays in its queue until it has a result, so an executor crash loses no job.
  */
 export class Turns {
   readonly #host: TurnsHost;
   readonly #backPressure: BackPressure;
   #batch: readonly RunningTurn[] | null = null;
-  /** Jobs up to this id were created before the previous sweep. */
+  /** The highest job id at the previous run of `#sweep`. Jobs up to this id have waited for at least `SWEEP_MS`. */
   #sweptId = 0;
   #isSweepDue = false;
-  /** Jobs up to this id were created before the latest end of an executor. */
+  /** The highest job id at the latest executor crash. Invocation events with job ids up to this one are lost. */
   #lostId = 0;
 
   constructor(host: TurnsHost) {
@@ -63,18 +64,18 @@ export class Turns {
     this.#backPressure = new BackPressure(host);
   }
 
-  /** Whether `run` would do anything. */
+  /** Whether any job is ready for `run`. */
   get hasWork(): boolean {
     const { queue } = this.#host;
     return queue.hasArrivals || (queue.hasTurns && this.#maySendBatch);
   }
 
-  /** Nothing reports that there is space again. The sweep wakes the owner for as long as jobs wait. */
+  /** Whether a batch can be sent now. No event signals free disk space, so `#sweep` keeps waking the owner to check. */
   get #maySendBatch(): boolean {
     return this.#batch === null && this.#host.executor.isRunning && !this.#host.lacksSpace?.();
   }
 
-  /** Runs the jobs that need no user code, and sends the turns of up to `limit` actors to the executor if it is free. */
+  /** Runs the jobs that need no user code. If the executor is idle, also sends it the steps of up to `limit` actors. */
   run(limit: number): void {
     const { queue, executor, observer, timers } = this.#host;
     for (const actor of queue.takeArrivals()) if (this.#advance(actor) !== null) queue.lineUp(actor);
@@ -89,13 +90,13 @@ export class Turns {
     executor.send({ type: 'run', turns: batch.map(({ turn }) => turn), showsEvents: observer() !== null });
   }
 
-  /** Runs an edit at once, ahead of the actor's queued jobs. The actor must have no turn in the executor. */
+  /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
   runEdit(job: Job): void {
     const { cause, result = {} } = this.#decide(job);
     this.#host.complete(job, cause, result);
   }
 
-  /** Takes the executor's reports on the running batch. */
+  /** Handles the executor's results for the running batch, and reschedules its actors. */
   onSteps(reports: readonly (readonly StepReport[])[]): void {
     const batch = this.#batch ?? [];
     const skipped: LoadedActor[] = [];
@@ -115,8 +116,8 @@ export class Turns {
   }
 
   /**
-   * Queues the running batch again, and drops the events that the executor had kept.
-   * @returns whether the culprit was one of the running steps, which now fails
+   * Handles an executor crash: requeues the running batch, and drops the invocation events that the executor held.
+   * @returns whether a step of that batch caused the crash. That step is marked to fail
    */
   onLoss({ culprit, ending }: Loss): boolean {
     const { queue, executor } = this.#host;
@@ -140,8 +141,8 @@ export class Turns {
   }
 
   /**
-   * Schedules an actor after its turn.
-   * @param overflow the discarded report of its first job, if that step has sent to a full mailbox
+   * Reschedules an actor after its steps have run, or applies backpressure if one has sent to a full mailbox.
+   * @param overflow the discarded result of the step that sent to a full mailbox, if any
    */
   #continue(actor: LoadedActor, overflow: StepReport | undefined): void {
     const { queue, complete } = this.#host;
@@ -153,7 +154,7 @@ export class Turns {
       return this.#backPressure.holdJob(job, receiver);
     actor.queue.shift();
     if (job.cause.type === 'message') {
-      // In memory, the message would take room that the full mailbox needs to get its own messages.
+      // Return the message to the store. Keeping it would use up memory budget that the full mailbox needs to drain.
       complete(job, job.cause, { isHeld: true });
       this.#backPressure.holdMessage(actor.name, receiver);
     } else {
@@ -165,12 +166,12 @@ export class Turns {
     queue.schedule(actor);
   }
 
-  /** An actor never waits for its own mailbox, because only its steps can make room there. */
+  /** Returns a receiver of the step's events whose mailbox is full. The actor itself is exempt, to avoid a deadlock. */
   #findFull({ name }: LoadedActor, { sent }: StepReport): string | undefined {
     return sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
   }
 
-  /** Completes the jobs of a turn that have a valid report, and returns their number. */
+  /** Completes an actor's jobs with their results, up to the first that sent to a full mailbox. Returns the count. */
   #takeReports({ actor, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
     const { queue, complete, measure } = this.#host;
     if (jobs.length === 0) return 0;
@@ -182,7 +183,7 @@ export class Turns {
     if (reports.length > 0) queue.noteTurn(actor, reports);
     for (const [at, report] of taken.entries()) {
       const { cause } = turn.steps[at] as StepOrder;
-      // Steps that only look at actors would distort the figures.
+      // Leave recovery, reindexing and background migration out of the step metrics, which they would distort.
       if (!isInspection(cause)) measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
       complete(jobs[at] as Job, cause, report);
     }
@@ -208,7 +209,7 @@ export class Turns {
     return batch;
   }
 
-  /** Builds a turn from the actor's first job, and from the following ones that need no decision of the node. */
+  /** Collects an actor's next steps for the executor. It stops at a job that depends on earlier steps' results. */
   #buildTurn(actor: LoadedActor, first: JobCause, maxCharacters: number): RunningTurn {
     const { name, queue, row = null } = actor;
     const epoch = this.#host.epochOf(name);
@@ -237,8 +238,8 @@ export class Turns {
   }
 
   /**
-   * Completes the actor's first jobs while they need no user code.
-   * @returns the cause of the step that the executor must run next; null if there is none, or if it must wait
+   * Completes the jobs at the front of the actor's queue that need no user code.
+   * @returns the trigger of the next step for the executor, or null if there is none or the step must wait
    */
   #advance(actor: LoadedActor): JobCause | null {
     const { queue, attempts, complete } = this.#host;
@@ -250,7 +251,7 @@ export class Turns {
         continue;
       }
       const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
-      // A step that waits for space has not begun, so a restart must not count as its crash.
+      // Record no attempt while the disk is full. The step cannot start, so a restart must not count as its crash.
       if (key === null || this.#host.lacksSpace?.()) return cause as JobCause;
       attempts.begin(job, key);
       return null;
@@ -259,13 +260,13 @@ export class Turns {
     return null;
   }
 
-  /** Decides what a job is in the actor's present state. It has a result at once unless it needs the executor. */
+  /** Resolves a job against the actor's current state. Returns a `result` too, unless the job needs the executor. */
   #decide(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
     const { types, outbox, wallMs } = this.#host;
     const { actor, request } = job;
     const { name, row = null, index } = actor;
     const cause = this.#getCause(job);
-    // The job was still loading its actor when the executor ended. Its invocation starts again.
+    // The job's event was lost in an executor crash while the actor was loading. Skip the job: the invocation restarts.
     if (cause !== job.cause && job.fault === null) return { cause, result: {} };
     if (request !== undefined && request.storedResult !== null) return { cause, result: {} };
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
@@ -288,12 +289,12 @@ export class Turns {
     return { cause: given, result: step(types, name, row, { type: given.type }, NO_CONTEXT) };
   }
 
-  /** Each executor numbers its events anew, so the number of a lost event must not reach the next one. */
+  /** Returns the job's trigger. An event id from a crashed executor becomes `LOST_EVENT`, since ids get reused. */
   #getCause({ id, cause }: Job): JobCause | Edit {
     return cause.type === 'invocation' && id <= this.#lostId ? { ...cause, eventId: LOST_EVENT } : cause;
   }
 
-  /** Returns what identifies the job's step if an earlier owner may have begun it, and otherwise null. */
+  /** Returns the key for counting the step's attempts, or null if no previous owner can have started the step. */
   #findRepeatKey({ actor: { row = null }, isRepeat, fault }: Job, cause: JobCause): string | null {
     if (cause.type === 'timer')
       return (row?.dueMs as number) <= this.#host.takenOverMs() && !fault ? cause.key : null;
@@ -319,7 +320,7 @@ export class Turns {
     return { refusal: { ...error, text: `the executor had no time for ${title}; repeat the request` } };
   }
 
-  /** Looks after jobs that wait long, because an actor is slow or the executor is held. */
+  /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */
   #sweep(): void {
     const { queue, executor, wallMs, wake } = this.#host;
     const nowMs = wallMs();
@@ -333,14 +334,14 @@ export class Turns {
       this.#removeJobs(actor, (job, position) => {
         if (job.request === undefined || !isOld(job)) return null;
         if (job.request.storedResult !== null) return {};
-        // Refuse a request now if its turn would come too late, so that a flood does not use up the node's open requests.
+        // Reject a request now if its step would start too late, so that a flood cannot hit the open-request limit.
         return isExpired(job, nowMs + position * actor.stepMs) ? this.#refuseLate(job) : null;
       });
     }
     if (!queue.isIdle) wake();
   }
 
-  /** Lets a job that stops an actor pass its other jobs, also those in the executor. */
+  /** Runs a waiting `pause`, `remove` or `suspend` job ahead of the actor's other jobs, even those in the executor. */
   #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
     const job = actor.queue.find((one) => isOld(one) && STOPPING.includes(one.cause.type));
     if (job === undefined) return;
@@ -352,7 +353,7 @@ export class Turns {
     this.#removeJobs(actor, (one) => (one.cause.type === 'invocation' ? {} : null));
   }
 
-  /** Ends the jobs of an actor that moves to another process, so that the handover does not wait for user code. */
+  /** Ends all jobs of an actor that is moving to another process, so that the handover does not wait for user code. */
   #evict(actor: LoadedActor): void {
     const text = `${formatName(actor.name)} is moving to another worker; repeat the request`;
     this.#abandonTurn(actor);
@@ -364,7 +365,7 @@ export class Turns {
     });
   }
 
-  /** Ignores the results of the actor's running turn. Its jobs stay queued. */
+  /** Ignores the results of the actor's steps that are running in the executor. Their jobs stay queued. */
   #abandonTurn(actor: LoadedActor): void {
     const running = this.#batch?.find((one) => one.actor === actor && one.jobs.length > 0);
     if (running === undefined) return;
@@ -373,7 +374,7 @@ export class Turns {
     this.#host.queue.schedule(actor);
   }
 
-  /** Completes the waiting jobs for which `resultOf` returns a result, out of their order. */
+  /** Removes and completes each waiting job for which `resultOf` returns a result, wherever it is in the queue. */
   #removeJobs(actor: LoadedActor, resultOf: (job: Job, position: number) => StepResult | null): void {
     const removed = new Set<Job>();
     for (const [position, job] of actor.queue.slice(actor.running).entries()) {
@@ -390,7 +391,7 @@ function isExpired({ request, fault }: Job, nowMs: number): boolean {
   return request !== undefined && fault === null && nowMs > request.startByMs;
 }
 
-/** About how many characters a job's step sends back. */
+/** Estimates the size of a step's result in characters, from the sizes of its event and of the actor's row. */
 function estimateSize({ actor: { row }, cause }: Job): number {
   const event = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
   return event.length + (row == null ? 0 : row.view.length + row.details.length);

@@ -51,7 +51,7 @@ type Pending = { readonly done: CompletedJob; readonly change: ActorChange; read
 /** Backpressure limits: no new steps run while the uncommitted writes reach either this count or this total size. */
 const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
-/** Messages that arrive this soon after a takeover may have been delivered by the previous owner, too. */
+/** For this long after a takeover, messages from earlier epochs count as possibly started by the previous owner. */
 const TAKEOVER_MS = 5000;
 
 /**
@@ -61,7 +61,7 @@ const TAKEOVER_MS = 5000;
  *
  * A step's side effects (responses, invocations and messages) are released only after it commits. When the epoch ends,
  * the owner is closed and its uncommitted state is discarded. The `owner-*.ts` files produce and schedule its jobs.
- * It runs no user code itself: the executor does that.
+ * User code runs in the executor, never in the owner.
  */
 export class Owner {
   readonly #store: ActorStore;
@@ -79,19 +79,19 @@ export class Owner {
   readonly #turns: Turns;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
   readonly #unreadable = new Set<string>();
-  /** The messages of the executor that `work` has not handled yet. */
+  /** The messages from the executor that `work` has not handled yet. */
   #inbox: (ActorReport | Loss)[] = [];
   /** The writes that `work` has not sent to the store yet. */
   #unsent: Pending[] = [];
   #pending = 0;
   #pendingBytes = 0;
   readonly #notices: Notice[] = [];
-  /** The wall-clock time at which this owner last took actors over. */
+  /** The wall-clock time at which this owner last took over actors from another process. */
   #takenOverMs: number;
   #isWorking = false;
 
   constructor(store: ActorStore, given: OwnerHost) {
-    // `work` looks for further work when it ends, so it needs no wake-up for what happens within it.
+    // Skip wake-ups while `work` is running, because it checks for remaining work before it returns.
     const host = { ...given, wake: () => (this.#isWorking ? undefined : given.wake()) };
     const queue = new JobQueue(store, host);
     const epochOf = (name: string) => store.epochOf(name);
@@ -155,12 +155,12 @@ export class Owner {
     return this.#queue.isIdle && this.#inbox.length === 0;
   }
 
-  /** The number of actors that wait for their turn. */
+  /** The number of actors that are waiting to run. */
   get queued(): number {
     return this.#queue.length;
   }
 
-  /** The names of the actors whose mailboxes are full. Their senders wait. */
+  /** The names of the actors whose mailboxes are full. Actors that send to them are blocked. */
   get fullMailboxes(): readonly string[] {
     return this.#outbox.full;
   }
@@ -180,9 +180,9 @@ export class Owner {
    * Executes a client request. A retry with the same idempotency key returns the original response and has no effect.
    * @param idempotencyKey null if the request will never be retried
    * @param reply called after the commit. It is never called if this owner is closed first
-   * @param startByMs the request is refused if its step has not started by this wall-clock time
-   * @param refusalKey a numbered key that all forwarded copies of this request share. A refusal does not use up a plain
-   * `idempotencyKey`. It is recorded under this key, so that no later copy is applied
+   * @param startByMs the request is rejected if its step has not started by this wall-clock time
+   * @param refusalKey a key that all forwarded duplicates of this request share. A rejection is stored under this key,
+   * so that no late duplicate is applied, while the caller can still reuse its own `idempotencyKey`
    */
   request(
     op: ActorOperation,
@@ -195,8 +195,8 @@ export class Owner {
   }
 
   /**
-   * Takes the executor's reports, gives it the next steps, and sends the results to the store.
-   * @param limit the maximum number of actors that get a turn
+   * Runs one round of work: handles the executor's reports, sends it the next steps, and commits the results.
+   * @param limit the maximum number of actors to send to the executor
    */
   work(limit = MAX_BATCH): void {
     const { executor, notify, wake } = this.#host;
@@ -206,7 +206,7 @@ export class Owner {
     this.#indexFill.start();
     if (this.#hasRoom) this.#turns.run(limit);
     executor.flush();
-    // An executor in this process has answered already.
+    // Read the inbox again, because an in-process executor answers synchronously.
     this.#readInbox();
     this.#commit();
     executor.flush();
@@ -217,9 +217,9 @@ export class Owner {
   }
 
   /**
-   * Prepares to hand actors over: their running promises may finish, and their new ones wait for the next owner. Each
-   * call replaces the previous one.
-   * @returns whether promises of those actors still run
+   * Prepares to hand actors over to another process. Their running promises may finish, but new promises wait for the
+   * next owner. `isLeaving` replaces any earlier predicate.
+   * @returns whether any promises of those actors are still running
    */
   windDown(isLeaving: (name: string) => boolean): boolean {
     return this.#invocations.windDown(isLeaving);
@@ -252,7 +252,7 @@ export class Owner {
     this.#outbox.retain((name) => this.#queue.holds(name));
   }
 
-  /** Starts the work of further actors that this process has taken over. */
+  /** Starts the timers and the index backfill for actors that this process has just taken over. */
   adopt(): void {
     this.#takenOverMs = this.#host.wallMs();
     this.#timers.pollAt(this.#takenOverMs);
@@ -289,7 +289,7 @@ export class Owner {
     }
   }
 
-  /** @see OutboxHost.deliver */
+  /** Queues the job that delivers a message. Returns false if it must wait for a duplicate that is in flight. */
   #deliver(message: OutboxMessage): boolean {
     const { id, to, traceparent, idempotencyKey } = message;
     const isRecent = this.#host.wallMs() < this.#takenOverMs + TAKEOVER_MS;
@@ -308,7 +308,7 @@ export class Owner {
       this.#host.executor.send({ type: 'release', eventId: cause.eventId });
   }
 
-  /** Continues after the end of an executor. A step that has caused the end fails; other code suspends its actor. */
+  /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
   #recover(loss: Loss): void {
     const isStep = this.#turns.onLoss(loss);
     const guilty = this.#invocations.onLoss(loss);
@@ -322,7 +322,7 @@ export class Owner {
     });
   }
 
-  /** @see AttemptsHost.record */
+  /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
   #record(
     actor: LoadedActor,
     edit: Edit,
@@ -365,7 +365,7 @@ export class Owner {
     const done = { job, cause, before, result };
     const change = this.#buildChange(done);
     if (change === null) {
-      // Only an external event has a request and nothing to commit. Its duplicates may go on.
+      // An external event with nothing to commit. Replying releases duplicates that wait for its idempotency key.
       job.request?.reply({ type: 'write_ok' }, 0);
       return this.#finish(done);
     }
@@ -375,7 +375,7 @@ export class Owner {
     this.#unsent.push({ done, change, bytes });
   }
 
-  /** Adds to the result of a job that has run in the node what the executor adds to that of a step. */
+  /** Builds the `StepReport` (time, row delta, history entry) for a job that ran in the node, not the executor. */
   #describeResult({ name, row = null }: LoadedActor, cause: JobCause | Edit, result: StepResult): StepReport {
     const { types, wallMs } = this.#host;
     const report: StepReport = { ...result, timeMs: wallMs(), durationMs: 0 };
@@ -418,7 +418,7 @@ export class Owner {
     if (sent.length > 0) change.sent = sent;
     const settled = this.#outbox.settle(name, cause, result);
     if (settled !== null) Object.assign(change, settled);
-    // The invocations of a recovered actor start only when its earlier writes are committed.
+    // Write nothing, unless a recovery must wait for the actor's earlier writes to commit before it starts invocations.
     else if ((request === undefined || cause.type === 'message') && row === undefined)
       return cause.type === 'recover' && actor.writes > 0 ? change : null;
     const record = request && this.#buildRecord(name, request, cause, result);
@@ -512,7 +512,7 @@ export class Owner {
   }
 }
 
-/** Returns the response to a request that leaves no snapshot to show, and undefined for any other request. */
+/** Returns the response for a rejection, a deletion or an internal update. Undefined if the response is a snapshot. */
 function outcomeWithoutStep(cause: JobCause | Edit, { refusal, row }: StepResult): Outcome | undefined {
   if (cause.type === 'attempt' || cause.type === 'suspend') return { type: 'write_ok' };
   const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && row === undefined);

@@ -43,7 +43,7 @@ type Fields = { [name: string]: unknown };
 
 /**
  * Serializes an in-memory actor to a row.
- * @param indexed the actor's indexed fields. A row that will be committed needs them
+ * @param indexed the actor's indexed fields. Required if the row will be committed
  * @throws Unstorable if a value cannot be serialized or the actor is too large
  */
 export function save(live: LiveActor, indexed?: Indexed): ActorRow {
@@ -83,7 +83,7 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
   };
   let children: readonly Actor[];
   let text: string | undefined;
-  /** The context and the output as the next step will read them. Null if they are plain JSON. */
+  /** The actor's data after an encode and decode round trip, or null if the data is plain JSON. */
   let stored: Data | null;
   do {
     children = [...kept];
@@ -119,9 +119,12 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
 
-/** Serializes what clients see of an actor. @param stored its context and output, unless they are plain JSON */
+/**
+ * Serializes the client-visible state of an actor: its state value, status, context and output.
+ * @param stored the context and output after a codec round trip, or null if they are plain JSON
+ */
 function buildView({ value, status, context, output }: Snapshot, stored: Data | null): string {
-  // JSON shows a missing output as null, too.
+  // Record in `$types` that the output is really null, because a missing output is also written as null.
   const types: Types = output === null ? [['null', 'output']] : [];
   const text =
     stored === null
@@ -204,7 +207,9 @@ function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) =>
   } as ChildRecord;
 }
 
-/** Lists all declarations of a machine's active states. Those without running work help to tell the others apart. */
+/**
+ * Lists the `after` and `invoke` declarations of the active states. They are matched to the new code after a deploy.
+ */
 function listDeclarations(live: LiveActor, actor: Actor): readonly Declaration[] | undefined {
   const declared = xstate.activeNodes(xstate.snapshotOf(actor)).flatMap(describeState);
   const spawns = describeSpawns(xstate.machineOf(actor.logic) as AnyStateMachine);
@@ -216,20 +221,20 @@ function listDeclarations(live: LiveActor, actor: Actor): readonly Declaration[]
 /** The new state that an operator supplies to overwrite an actor's state. Omitted fields keep their current values. */
 export type Replacement = { readonly value?: unknown; readonly context?: unknown };
 
-/** What the current code has changed in a stored actor while loading it. */
+/** Describes how loading with the current code has changed a stored actor. */
 export type Upgrade = {
-  /** Whether a migration ran, a state was added, or running work has got another id or has stopped. */
+  /** Whether a migration ran, a state became active, or a running timer or child was renamed or stopped. */
   readonly hasChanged: boolean;
-  /** The running timers and children that have stopped, in words. */
+  /** Descriptions of the running timers and children that loading has stopped, for the log. */
   readonly dropped: readonly string[];
   /**
    * Starts the timers and invocations of the states that became active without a transition.
-   * @returns whether there were any
+   * @returns whether anything was started
    */
   start(): boolean;
 };
 
-/** Like `restore`, and starts the work of the states that the actor enters by that. */
+/** Restores an actor from its row, and starts the timers and invocations of any states that a migration has entered. */
 export function load(live: LiveActor, row: ActorRow): void {
   restore(live, row).start();
 }
@@ -296,12 +301,12 @@ class Loader {
   hasChanged = false;
   readonly dropped: string[] = [];
   readonly ended = new Set<Actor>();
-  /** States that became active without a transition, and states in which a migration starts the given ids. */
+  /** The states whose timers and invocations must start after loading. If `ids` is given, only those start. */
   readonly toStart: (readonly [Actor, AnyStateNode, ids?: readonly string[]])[] = [];
   readonly #live: LiveActor;
   readonly #records: readonly ChildRecord[];
   readonly #isSameCode: boolean;
-  /** The `invoke` or the `src` under which a child goes on, or null if it stops. */
+  /** Maps each stored child to its `invoke` (or, in `#spawns`, its `src`) in the current code. Null stops the child. */
   readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
   readonly #spawns = new Map<ChildRecord, string | null>();
   readonly #addedSystemIds = new Set<string>();
@@ -334,7 +339,7 @@ class Loader {
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
       const migrate = (value: unknown, context: unknown) =>
         runMigrations(chain, { value, context }, record.version ?? '', version);
-      // A migration may change the context in place, so each further call gets a copy.
+      // `renameTargets` runs the migration on trial values. Give it copies, since a migration may mutate the context.
       const { codec } = live.types;
       const copy = () => codec.decode(codec.encode(data.context, String, live), live);
       declared &&= renameTargets(machine, declared, (value) => migrate(value, copy()).value);
@@ -449,7 +454,7 @@ class Loader {
     this.#live.cancel(actor);
   }
 
-  /** Returns the ids of the declarations whose timers and children run in a machine. */
+  /** Returns the declaration ids of a machine's running `after` timers, invocations and inline-spawned children. */
   #listRunning(actor: Actor): ReadonlySet<string> {
     const key = this.#live.keyOf(actor);
     const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
@@ -480,7 +485,7 @@ class Loader {
     });
   }
 
-  /** A child keeps its key, because other services use it as an idempotency key. */
+  /** Links stored children to their declarations in the current code. They keep their idempotency keys. */
   #rebindChildren(
     actor: Actor,
     nodes: readonly AnyStateNode[],
@@ -565,8 +570,8 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
 
 /**
  * Starts any missing timers and invocations for a state that became active without a transition, as in a migration.
- * @param ids starts only these
- * @returns whether any was missing
+ * @param ids if given, only the timers and invocations with these ids start
+ * @returns whether anything was started
  */
 function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
   let hasStarted = false;

@@ -7,13 +7,13 @@ import type { Executor } from './executor/executor.ts';
 
 /** The dependencies of an `Owner`, the object that runs durable actors in this process. */
 export type OwnerHost = {
-  /** With an executor process, these machines have only the structure of the user's, and none of their code. */
+  /** The actor types. If an executor process runs the user's code, these are copies of the machines without code. */
   readonly types: ActorTypes;
   readonly executor: Executor;
   readonly timers: Timers;
   /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
-  /** Takes observations for the metrics. */
+  /** Receives measurements for the metrics. */
   readonly measure?: ((measurement: Measurement) => void) | undefined;
   /**
    * Reports whether another process has a different machine for this actor type, as during a rolling deploy. A request
@@ -21,8 +21,8 @@ export type OwnerHost = {
    */
   hasOtherCode?(type: string): boolean;
   /**
-   * Reports whether the data must not grow now. All steps then wait; `pause` and deletions go on. Omitted if the store
-   * cannot measure its space.
+   * Reports whether a disk is almost full. If so, all steps wait, and only pauses and deletions run. Omitted if the
+   * store cannot measure its free space.
    */
   lacksSpace?(): boolean;
   /** Returns the wall-clock time in Unix milliseconds. All actor timers use this clock. */
@@ -34,10 +34,10 @@ export type OwnerHost = {
   observer(): ((step: ActorStep) => void) | null;
 };
 
-/** A request's step must start within this share of the time for which its client waits. The rest is for the commit. */
+/** A request's step must start within this fraction of the client's timeout. The rest is reserved for the commit. */
 export const START_SHARE = 0.9;
 
-/** By default, a planned stop waits this long for running promises, in milliseconds. */
+/** The default time that a graceful shutdown waits for running promises, in milliseconds. */
 export const STOP_TIMEOUT_MS = 10_000;
 
 /** Counts of outstanding work, exported as metrics. */
@@ -47,6 +47,6 @@ export type Backlog = {
    * Entries remain in the map when their counts drop to zero.
    */
   readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
-  /** The numbers of actor-to-actor messages that wait for their receivers, and of dead letters. */
+  /** The number of actor-to-actor messages waiting for delivery, and the number of dead letters (`undelivered`). */
   readonly outbox: { readonly waiting: number; readonly undelivered: number };
 };

@@ -12,13 +12,10 @@ export type Refusal = Extract<Outcome, { type: 'error' }>;
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
 
-/** A read lists the oldest dead letters of an actor, up to this number and about this total length. */
+/** Limits on the dead letters that a read of an actor returns: their number, and their approximate total length. */
 export const SHOWN_UNDELIVERED = { limit: 1000, characters: 1_000_000 } as const;
 
-/**
- * Adds an actor's dead letters to the outcome of a read.
- * @param count the number of all its dead letters
- */
+/** Adds an actor's oldest dead letters to the outcome of a read. `count` is the total number of its dead letters. */
 export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage[], count: number): Outcome {
   if (outcome.type !== 'look_ok' || count === 0) return outcome;
   const items = oldest.map(
@@ -40,7 +37,7 @@ export function buildUnknownEventError(type: string, event: string): Refusal {
   return buildDeployError(`this version of the machine ${type} does not take ${event}`);
 }
 
-/** Makes the refusal of a request retryable if another process has code that may serve it. */
+/** Turns a rejection into a retryable error if a rolling deploy runs and another process's code may accept it. */
 export function refuseDuringDeploy(
   host: Pick<OwnerHost, 'types' | 'hasOtherCode'>,
   name: string,
@@ -58,8 +55,8 @@ export function refuseDuringDeploy(
 }
 
 /**
- * Reads an actor. If other code has stored it, the executor migrates it in memory, with the same deadline as a step.
- * @param done gets an error if the executor cannot answer now. It may be called synchronously
+ * Reads an actor. If different code has stored the actor, the executor migrates it in memory first.
+ * @param done receives the actor, or an error if the executor is unavailable. It may be called synchronously
  */
 export function showActor(
   { types, executor }: Pick<OwnerHost, 'types' | 'executor'>,

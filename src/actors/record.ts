@@ -21,32 +21,32 @@ export type MachineRecord = {
   readonly version?: string;
   /** Maps the id of each history state to the ids of the states that it restores. */
   readonly history?: { readonly [id: string]: readonly string[] };
-  /** The ids of the active states in the order of their entry. Omitted if the state value implies all that matters. */
+  /** The ids of the active states, in order of entry. Stored only if that order affects behavior. */
   readonly order?: readonly string[];
-  /** What the ids of its timers and children stood for in the code that stored it. Omitted if none is running. */
+  /** Describes the `after`s and `invoke`s of the active states, for matching after a deploy. Omitted if none runs. */
   readonly declared?: readonly Declaration[] | undefined;
 };
 
-/** An `after` or `invoke` of an active state, or a `spawnChild` action with inline logic. */
+/** Describes a place in a machine that starts a timer or child: an `after`, an `invoke`, or an inline `spawnChild`. */
 export type Declaration = {
   readonly kind: 'after' | 'invoke' | 'spawn';
   /** The id of the timer, the id of the invoked child, or the `src` of the spawned child. */
   readonly id: string;
-  /** The path of its state. Empty for the root, and for a `spawnChild`. */
+  /** The path of the state that contains the declaration. Empty for the root state, and for a `spawnChild`. */
   readonly state: string;
-  /** The delay as it is written, or the explicit `id` of the child. */
+  /** The delay of an `after` as written in the machine, or the explicit `id` of a child. */
   readonly name?: string | undefined;
   /** The name of the child's logic in `setup`, or `#` and the id of an inline machine. */
   readonly src?: string;
-  /** The hash of the source text of a child's logic that has no name. */
+  /** A hash of the source text of the child's logic. Set only if that logic has no name. */
   readonly logic?: number;
-  /** The sorted paths of the states that the `after` or the `onDone` leads to. For a `spawnChild`, its location. */
+  /** The sorted target states of the `after`, or of the invoke's `onDone`. For a `spawnChild`, its location. */
   readonly targets: readonly string[];
   /** The sorted names of the actions of an `after`. Omitted if none has a name. */
   readonly actions?: readonly string[] | undefined;
-  /** The hash of its guards, actions and input. */
+  /** A hash of the declaration's guards, actions and input. */
   readonly body: number;
-  /** Set if those contain a function or an instance, so that equal hashes can hide a difference. */
+  /** Set if `body` covers a function or a class instance. Equal hashes then do not prove equal behavior. */
   readonly hasCode?: true | undefined;
 };
 
@@ -122,7 +122,7 @@ export type TimerRecord = {
  */
 export type Details = MachineRecord &
   Partial<Indexed> & {
-    /** The `ActorTypes.fingerprint` of the code that stored it. Omitted if it has neither timers nor children. */
+    /** A hash of the machines that stored this row (`ActorTypes.fingerprint`). Omitted without timers or children. */
     readonly code?: number;
     readonly children?: readonly ChildRecord[];
     /** The pending timers, sorted by due time. */
@@ -271,8 +271,8 @@ function decodeChildContexts(data: string): readonly Json[] {
 }
 
 /**
- * Estimates the size of a value as JSON, and stops above `limit`. JSON duplicates shared objects, so it can be far
- * larger than the stored text.
+ * Estimates a value's size as JSON, and stops once it exceeds `limit`. The JSON can be far larger than the stored text,
+ * because JSON repeats shared objects.
  */
 function measure(root: unknown, limit: number): number {
   const values = [root];
@@ -287,11 +287,11 @@ function measure(root: unknown, limit: number): number {
   return size;
 }
 
-/** Converts an encoded event to plain JSON without running user code. An event that would grow too much keeps its type. */
+/** Converts an encoded event to plain JSON without running user code. If that is too large, only its type is kept. */
 export function explainEvent(text: string): string {
   const isJson = text.startsWith('{');
   const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
-  // An external event may be nested too deeply for `JSON.stringify`.
+  // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
   if (isJson && storageFault(event) === null) return text;
   const limit = 4 * text.length;
   if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);

@@ -56,11 +56,11 @@ export type Cause = { readonly traceparent?: string | undefined } & (
   | { readonly type: 'send'; readonly event: string }
   | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' | 'recover' }
   /**
-   * Stores the actor as the current code reads it. With `onlyToStart`, it does so only for an active actor whose
-   * migration starts a timer or an invocation.
+   * Migrates the actor to the current code and saves it. With `onlyToStart`, it saves the actor only if the actor is
+   * active and the migration starts a timer or an invocation.
    */
   | { readonly type: 'migrate'; readonly onlyToStart?: true }
-  /** Computes the actor's indexed fields again. The machine takes no step, and no migration is stored. */
+  /** Recomputes the actor's indexed fields, without running a transition or saving a migration. */
   | { readonly type: 'index' }
   /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
   | { readonly type: 'replace'; readonly state: string }
@@ -77,13 +77,13 @@ export type Cause = { readonly traceparent?: string | undefined } & (
     }
 );
 
-/** The result of validating an external event. */
+/** The result of validating an external event, which an application has sent with the SQL function `actorum.send`. */
 export type Checked = {
-  /** Why the event cannot be delivered. */
+  /** The reason why the event is invalid. If set, the event becomes a dead letter. */
   readonly problem?: string;
-  /** Why it cannot create its actor. */
+  /** The reason why the event cannot create its actor. It matters only if the actor does not exist. */
   readonly creationProblem?: string | undefined;
-  /** The event as its schema has parsed it, encoded. */
+  /** The encoded event after parsing by its schema. It is delivered instead of the original. */
   readonly event?: string | undefined;
 };
 
@@ -95,10 +95,10 @@ export type Edit =
   | { readonly type: 'expire'; readonly index: number }
   /** Saves the updated attempt counters of invocations. The map is keyed by invocation key. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
-  /** Suspends an actor that still has invocations. With `isCertain` it suspends any active actor. */
+  /** Suspends an actor if it still has invocations. With `isCertain`, an active actor without any is suspended too. */
   | ({ readonly type: 'suspend'; readonly isCertain?: true } & Fault);
 
-/** Why user code has failed without throwing, for example by passing a deadline, and where it was. */
+/** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
 export type Fault = { readonly reason: string; readonly stack?: string | undefined };
 
 /**
@@ -108,7 +108,7 @@ export type Fault = { readonly reason: string; readonly stack?: string | undefin
 export type StepResult = {
   /** The actor's new row. Null means that the actor is deleted; omitted means that it is unchanged. */
   row?: ActorRow | null;
-  /** The events emitted by the step, as a JSON array. Present whenever a step produces a new row. */
+  /** The events emitted by the step, as a JSON array. Absent if the result is only bookkeeping, such as reindexing. */
   emitted?: string;
   sent?: readonly OutboxMessage[];
   /** The error to return to the client, if the request was rejected. */
@@ -126,11 +126,11 @@ export type StepResult = {
   live?: LiveActor | undefined;
   /** The event that was delivered to the machine. */
   event?: AnyEventObject | undefined;
-  /** The message had no effect: the machine knows its event, but the present state does not take it. */
+  /** Set if a message had no effect, because the current state has no enabled transition for its event. */
   isIgnored?: true;
-  /** Set to the reason if this code does not know the event. A message then becomes a dead letter. */
+  /** The reason why the current code cannot handle the message. If set, the message becomes a dead letter. */
   unknown?: string;
-  /** The actor's dead letters are to be deleted. */
+  /** Set if the commit must delete the actor's dead letters. */
   isDiscarding?: true;
 };
 
@@ -213,7 +213,7 @@ export function step(
   return result;
 }
 
-/** Returns the row with the fields that this code computes, unless it has them already. */
+/** Recomputes an actor's indexed fields. The result has a new row only if the stored fields were outdated. */
 function reindex(
   types: ActorTypes,
   type: ActorType,
@@ -340,7 +340,7 @@ function runMachine(
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
       isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
-      // No client learns that a message was ignored, so it is stored as a step and shows in the history.
+      // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
       if (isIgnored && cause.type !== 'message')
         return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
       row = saveIndexed(live);
@@ -378,7 +378,7 @@ function runMachine(
         ? hideCredentials(error.stack)
         : fault?.stack;
     const failure = { text, isUnreadable: isReading, stack };
-    // Like a client's event, an external one must not suspend its actor. No client waits for a refusal, so it is kept.
+    // An external event must not suspend its actor. No client is waiting for the error, so keep it as a dead letter.
     if (cause.type === 'message' && cause.message.isExternal && !isReading)
       return { ended: UNKNOWN, unknown: text, event, failure };
     return { ended: { type: isReading ? 'step.unreadable' : 'step.failed' }, event, failure };
@@ -391,12 +391,12 @@ function saveIndexed(live: LiveActor): ActorRow {
   return save(live, computeFields(live.type, snapshotOf(live.root) as never));
 }
 
-/** Reports whether a cause only looks at an actor, as happens to many after a failover or a deploy. */
+/** Reports whether a trigger is background maintenance: recovery, reindexing or background migration. */
 export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
   return cause.type === 'recover' || cause.type === 'index' || 'onlyToStart' in cause;
 }
 
-/** Reports whether a step without an event stores what the current code has changed while loading the actor. */
+/** Reports whether a `migrate` or `recover` step must save the changes that loading has made to the actor. */
 function storesUpgrade(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
   if (cause.type === 'migrate') return cause.onlyToStart === undefined || hasStarted;
   return cause.type === 'recover' && hasChanged;
@@ -409,7 +409,7 @@ function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
 
 /** An event for the machine. `run` delivers it, and reports whether it had an effect. */
 type Delivery = { readonly event: AnyEventObject; run(): boolean };
-/** The reason why this code cannot deliver a message. */
+/** The reason why the current code cannot handle a message, which then becomes a dead letter. */
 type Unknown = { readonly unknown: string };
 
 /** Returns the event that `cause` should deliver, or null if there is none. */
@@ -446,7 +446,7 @@ function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage):
   try {
     event = live.types.codec.decode(text, live) as AnyEventObject;
   } catch (error) {
-    // The sender may run other code, with a class that this code lacks.
+    // Decoding can fail if the sender ran different code and used a class that is not registered here.
     return { unknown: describeError(error).slice(0, MAX_REASON_LENGTH) };
   }
   const receiver = live.findActor(child);
@@ -576,13 +576,13 @@ export type Shown = {
   readonly takes: readonly string[];
   /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
   readonly fault?: string;
-  /** The running timers and children that this code would stop, in words. */
+  /** Descriptions of the running timers and children that loading with the current code would stop. */
   readonly dropped?: readonly string[];
-  /** The types of the actor's delayed events for itself that this code does not know. They would become dead letters. */
+  /** The event types of the actor's timers that the current code does not handle. These would become dead letters. */
   readonly unknown?: readonly string[];
 };
 
-/** Reports whether this code loads an actor exactly as it is stored. It runs no user code. */
+/** Reports whether the current code would load the actor unchanged, without a migration. This runs no user code. */
 export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
   const type = types.get(splitName(name)[0]);
   const { version = '', code, timers, children } = parseDetails(row);
@@ -592,7 +592,7 @@ export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boole
   return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;
 }
 
-/** Reads an actor without running user code. Returns null unless it is current; see `isCurrent`. */
+/** Reads an actor without running user code. Returns null if the actor needs a migration first. */
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
   const type = types.get(splitName(name)[0]);
   if (type === undefined || !isCurrent(types, name, row)) return null;
@@ -614,7 +614,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     const { hasChanged, dropped, start } = restore(live, row);
     const migrated = hasChanged ? save(live) : row;
     const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(({ event }) => event.type);
-    // A step would fail if that work cannot be started or stored.
+    // Also try to start and save the timers and invocations of the migration, to detect errors that a step would hit.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;
     const { value, status } = headOf(shown.view);
@@ -628,7 +628,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
 }
 
 /**
- * Returns why this code would keep a message as undelivered, or undefined if it knows the event. It delivers nothing.
+ * Returns why the current code would make a message a dead letter, or undefined if it would not. Nothing is delivered.
  * @param row the receiver's row. It is needed only for a message to a child
  */
 export function explainUnknown(
@@ -646,7 +646,7 @@ export function explainUnknown(
     const delivery = prepareMessage(live, message);
     return 'unknown' in delivery ? delivery.unknown : undefined;
   } catch {
-    // The receiver cannot be read, so the message waits with it.
+    // The receiver cannot be loaded. The message would then wait in the outbox, and not become a dead letter.
     return undefined;
   } finally {
     live.phase = 'discarded';

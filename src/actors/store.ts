@@ -29,7 +29,7 @@ export type ActorStore = {
     forget(name: string): void;
     /** Reports whether the mailbox of an actor that belongs to another process is full. */
     isFull(name: string): boolean;
-    /** Returns how often this process has taken over further actors in this epoch. */
+    /** Returns the number of times that this process has taken over more partitions in this epoch. */
     adoptions(): number;
   };
   /**
@@ -44,12 +44,12 @@ export type ActorStore = {
    */
   commit(changes: readonly ActorChange[], done: (index: number) => void): void;
   /**
-   * Reports the work that this epoch has not seen yet: the actors that need recovery, and the numbers of messages. `done`
-   * is called again for new messages and for newly acquired partitions. Each message is counted once, and before the
-   * callback of any commit that follows in the store.
+   * Reports unfinished work: the actors that need recovery, and the number of stored messages per receiver. `done` is
+   * called again for new messages and for newly acquired partitions. Each message is counted exactly once, before the
+   * callback of any later commit runs.
    */
   scan(done: (names: readonly string[], arrivals: readonly MailboxCounts[]) => void): void;
-  /** Reads messages in commit order. It returns only messages that `scan` has counted. */
+  /** Reads one receiver's messages in commit order. Only messages that `scan` has already counted are returned. */
   readMessages(query: MessageQuery, done: (messages: readonly OutboxMessage[]) => void): void;
   /**
    * Finds up to `limit` actors that have a timer due at or before `nowMs`. An actor is not reported again until its row
@@ -72,8 +72,8 @@ export type ActorStore = {
     done: (actors: readonly { readonly name: string; readonly index: number }[]) => void,
   ): void;
   /**
-   * Finds up to `limit` actors of the given type, in the order of their names.
-   * @param select chooses among the groups of actors that have the same summary
+   * Finds up to `limit` actors of the given type, sorted by name.
+   * @param select filters actors by their summary (state, status and version)
    * @param after the last name of the previous page
    */
   find(

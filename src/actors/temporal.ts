@@ -1,16 +1,16 @@
 /**
- * This file finds the classes with which stored Temporal values are read. A value is stored as its text, and comes back
- * as an instance of the same implementation: the global one, an installed polyfill, or one in `meta.classes`.
+ * This file serializes Temporal values. A value is stored as a string, and is restored with the implementation that
+ * created it: the global `Temporal`, an installed polyfill, or one registered in `meta.classes`.
  */
 
 type TemporalClass = (abstract new () => object) & { from(text: string, options?: object): object };
-/** The classes of one implementation, by their standard names such as `PlainDate`. */
+/** The classes of one Temporal implementation, keyed by their standard names such as `PlainDate`. */
 type Implementation = ReadonlyMap<string, TemporalClass>;
 
-/** A stored value. `source` names its implementation. */
+/** A serialized Temporal value: its class name, its string form, and the name of its implementation. */
 export type StoredTemporal = readonly [name: string, text: string, source: string];
 
-/** The packages that the node loads by itself if the application has them. */
+/** The Temporal polyfills that the node loads automatically if the application has installed them. */
 export const POLYFILLS = ['temporal-polyfill', '@js-temporal/polyfill'];
 
 /** The polyfills that this process has loaded, by package name. */
@@ -30,25 +30,25 @@ export function temporalNameOf(value: unknown): string | null {
 export class TemporalCodec {
   readonly #registered = new Map<string, Implementation>();
 
-  /** Registers a Temporal class, or all those of a `Temporal` object. Returns false for anything else. */
+  /** Registers a Temporal class, or all classes of a `Temporal` namespace. Returns false if `entry` is neither. */
   register(source: string, entry: unknown): boolean {
     const classes = listClasses(entry);
     if (classes.size > 0) this.#registered.set(source, classes);
     return classes.size > 0;
   }
 
-  /** Returns null if the value is from an implementation that this code could not find again. */
+  /** Serializes a Temporal value. Returns null if its implementation is unknown, since it could not be restored. */
   encode(name: string, value: object): StoredTemporal | null {
     const found = this.#find(name).find(([, one]) => value instanceof one);
     return found === undefined ? null : [name, String(value), found[0]];
   }
 
-  /** Falls back to any other implementation, so that an application can change its polyfill. */
+  /** Restores a Temporal value. If its implementation is gone, any other is used, so that polyfills can be swapped. */
   decode([name, text, source]: StoredTemporal): object {
     const all = this.#find(name);
     const [, one] = all.find(([own]) => own === source) ?? all[0] ?? [];
     if (one === undefined) throw new Error(`it holds a Temporal.${name}, and this code has no Temporal`);
-    // Keep the instant if the rules of its time zone have changed. By default, `from` would throw.
+    // `offset: 'use'` keeps the exact instant if the time zone's rules have changed. By default, `from` would throw.
     return one.from(text, { offset: 'use' });
   }
 
@@ -61,7 +61,7 @@ export class TemporalCodec {
   }
 }
 
-/** @param given a class or a namespace. An entry of `meta.classes` with its own `encode` is neither */
+/** Returns the Temporal classes in `given`, which may be a class or a namespace. Other values yield an empty map. */
 function listClasses(given: unknown): Implementation {
   const isNamespace = typeof given === 'object' && given !== null && 'PlainDate' in given;
   const parts = isNamespace

@@ -6,13 +6,12 @@ import { type Change, matchDeclarations } from './matching.ts';
 import type { ChildRecord, Declaration } from './record.ts';
 import { listSpawns } from './xstate-internals.ts';
 
-/** This file compares one stored machine of an actor with the current code, for `persistence.ts`. */
+/** This file has helpers for loading a stored actor after a deploy has changed its machine. */
 
 /**
- * Matches the stored declarations of a machine to those of its active states.
+ * Matches an actor's stored timers and children to the current machine. Returns the new id for each old id.
  * @param nodes the active states
  * @param entered the active states that were not active in the stored actor
- * @see matchDeclarations
  */
 export function matchMachine(
   machine: AnyStateMachine,
@@ -33,8 +32,8 @@ export function matchMachine(
 }
 
 /**
- * Updates the targets that the machine no longer has. A migration that renames a state does so for the actors in it, so
- * the migration is asked where an actor in that target would be now.
+ * Updates stored transition targets that a migration has renamed. To find a target's new name, it runs the migration on
+ * an imaginary actor in that state.
  * @param migrate returns the migrated form of a state value
  */
 export function renameTargets(
@@ -52,7 +51,7 @@ export function renameTargets(
       const [only, ...more] = listLeaves(migrate(value)).filter((path) => targets.has(path));
       return only !== undefined && more.length === 0 ? only : target;
     } catch {
-      // The migration does not expect this value. The match then rests on other evidence, or is unclear.
+      // The migration throws for this state. Keep the old name, and let the other matching rules decide.
       return target;
     }
   };
@@ -62,8 +61,8 @@ export function renameTargets(
 }
 
 /**
- * Returns the `systemId` that a deploy has added to the `spawnChild` action of a running child. A `systemId` names one
- * actor, so the child gets none if the action or the child is in doubt.
+ * Returns the `systemId` that a deploy has added to the `spawnChild` action of a running child. A `systemId` must be
+ * unique, so the result is undefined if several actions or children match.
  * @param running all running children of the actor
  */
 export function findAddedSystemId(

@@ -87,7 +87,7 @@ export class Codec {
     Object.entries(ERRORS).map(([name, one]) => [one.prototype, name]),
   );
   readonly #temporal = new TemporalCodec();
-  /** The errors whose fields are being selected. A field can lead back to its error. */
+  /** The errors that are being serialized right now. This stops endless recursion if an error refers to itself. */
   readonly #selecting = new Set<object>();
 
   /**
@@ -124,8 +124,8 @@ export class Codec {
   }
 
   /**
-   * Like `encode`, but also returns the value as the next step will read it. Decoding the text at once ensures that no
-   * step stores what the same code cannot read.
+   * Like `encode`, but also decodes the result and returns that copy. A value that cannot be decoded therefore fails
+   * now, and is never stored.
    */
   store<T>(
     value: T,
@@ -149,13 +149,13 @@ export class Codec {
     }
   }
 
-  /** Lets the value with which an invocation has failed be stored like an error, even if it is no `Error`. */
+  /** Marks the value with which an invocation has failed, so that it is stored like an `Error` even if it is none. */
   noteRejection(value: unknown, refs?: Refs): void {
     if (typeof value !== 'object' || value === null || isError(value) || Array.isArray(value)) return;
     if (isPlain(value) || !this.canStore(value, refs)) markRejection(value);
   }
 
-  /** Replaces the errors within a value by their stored form, which has no credentials. */
+  /** Replaces each error inside a value with a copy that has no credentials. */
   cleanErrors<T>(value: T, refs?: Refs): T {
     return replaceObjects(value, (one) =>
       isError(one) || isRejection(one) ? this.store(one, String, refs).copy : one,
@@ -235,13 +235,13 @@ export class Codec {
     const $hidden = own
       .map(([name]) => name)
       .filter((name) => name in value && !Object.prototype.propertyIsEnumerable.call(value, name));
-    // Escape field names that start with `$`, so that they cannot collide with `$class` and `$hidden`.
-    // devalue refuses the name `__proto__`.
+    // Prefix `$` to field names that would collide with `$class` and `$hidden`, and to `__proto__`, which devalue
+    // rejects.
     const fields = own.map(([name, field]) => [/^\$|^__proto__$/.test(name) ? `$${name}` : name, field]);
     return { $class, $hidden, ...Object.fromEntries(fields) };
   }
 
-  /** Returns the fields of a rejection that is no `Error`, or of an object that devalue refuses for its `__proto__`. */
+  /** Returns the entries of a thrown non-`Error` object, or of an object with an own `__proto__` key. Else false. */
   #reduceEntries(value: object, refs?: Refs): readonly unknown[] | false {
     if (!isRejection(value))
       return isPlain(value) && Object.hasOwn(value, '__proto__') && Object.entries(value);
@@ -260,7 +260,7 @@ export class Codec {
     return fields;
   }
 
-  /** devalue would store any Temporal value, but can read it only through a global `Temporal`. */
+  /** Serializes a Temporal value. devalue's own support is not used, because it needs a global `Temporal` to decode. */
   #reduceTemporal(value: object): StoredTemporal | Refused | null {
     const name = temporalNameOf(value);
     if (name === null) return null;

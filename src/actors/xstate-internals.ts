@@ -60,7 +60,7 @@ export type SystemHost = {
   onMicrostep(actor: Actor, isTaken: boolean): void;
   /** Called when an actor has resolved the target of a `sendTo` action. */
   onSendTo(actor: Actor, to: unknown): void;
-  /** Replaces the refs within a value that come from other copies of the actor. */
+  /** Replaces actor refs in `value` that belong to other in-memory copies of the actor with this copy's refs. */
   withOwnRefs<T>(value: T): T;
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void;
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void;
@@ -78,7 +78,7 @@ type System = {
   inspect(observer: unknown): unknown;
   getSnapshot(): unknown;
   getAll(): { readonly [systemId: string]: unknown };
-  /** XState's own `getAll`, which `redirectSystem` does not replace. */
+  /** XState's original `getAll`, saved here because `redirectSystem` overrides `getAll`. */
   getOwn: System['getAll'];
   _set(systemId: string, actor: Actor): void;
   _relay: SystemHost['relay'];
@@ -133,9 +133,9 @@ export function listRegistered({ system }: Actor): ReturnType<System['getAll']> 
 }
 
 /**
- * Adapts the system of an actor whose step has ended.
- * @param listAll replaces `getAll`, and serves `get`
- * @param refuse returns the stub for a method that cannot work outside a step
+ * Patches an actor's XState system for use by invocations, after the actor's step has ended.
+ * @param listAll returns the registered actors, for `system.getAll` and `system.get`
+ * @param refuse returns a throwing stub for a method that cannot work outside a step
  */
 export function redirectSystem(
   { system }: Actor,
@@ -247,7 +247,7 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
 
 /** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
 export const INLINE_INVOKE = 'xstate.invoke.';
-/** The prefix of the `src` under which a child is stored whose logic was passed inline to `spawnChild`. */
+/** The prefix of the stored `src` of a child whose logic was passed inline to `spawnChild`. */
 export const INLINE_SPAWN = '#action ';
 
 /**
@@ -354,8 +354,8 @@ export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
 }
 
 /**
- * Returns the ids of a machine's active states in the order of their entry, if a load could not derive that. XState
- * tries the `always` transitions of parallel regions in this order, and the first one wins a conflict.
+ * Returns the ids of the active states in entry order, or undefined if that order need not be stored. The order matters
+ * because XState tries the `always` transitions of parallel regions in it, and the first one wins a conflict.
  */
 export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
   const nodes = activeNodes(snapshot);
@@ -367,7 +367,7 @@ export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
   return isDerived ? undefined : nodes.map(({ id }) => id);
 }
 
-/** Returns the field of a snapshot that puts its states in the saved order. States that a deploy has added come last. */
+/** Returns a snapshot patch that sorts the active states into the saved order. States added by a deploy come last. */
 export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']): object {
   if (order === undefined) return {};
   const rankOf = ({ id }: AnyStateNode) => (order.includes(id) ? order.indexOf(id) : order.length);

@@ -23,9 +23,9 @@ type AttemptsHost = RunnerHost & {
 /** An actor that has open invocations as of its latest commit. */
 type InvokingActor = {
   readonly refs: CommittedRefs;
-  /** By the key of the invocation. */
+  /** The running attempts, keyed by invocation key. */
   readonly running: Map<string, Attempt>;
-  /** The events for callbacks that have not started yet, by the key of the invocation. */
+  /** Events buffered for callback actors that have not started yet, keyed by invocation key. */
   readonly early: Map<string, AnyEventObject[]>;
 };
 
@@ -35,7 +35,7 @@ type Attempt = {
   readonly source: Source;
   readonly traced: TracedAttempt | undefined;
   work?: xstate.Work;
-  /** How the attempt has ended. Undefined while it runs. */
+  /** The outcome of the attempt, or undefined while it is running. */
   outcome?: AttemptOutcome;
   error?: unknown;
 };
@@ -43,8 +43,8 @@ type Attempt = {
 const MAX_ERROR_LENGTH = 500;
 
 /**
- * Runs the user's promises, callbacks and observables in the executor. `Invocations` in the node decides when each
- * attempt starts and stops.
+ * Runs the user's invoked promises, callbacks and observables inside the executor. An attempt is one run of such an
+ * invocation. The node (`Invocations`) decides when each attempt starts and stops.
  */
 export class Attempts {
   readonly #host: AttemptsHost;
@@ -56,8 +56,9 @@ export class Attempts {
   }
 
   /**
-   * Passes a committed step to the actor's invocations: its snapshots to subscribers, and its events to callbacks.
-   * @param keys the invocations that are open after the step
+   * Tells an actor's running invocations about a committed step: subscribers get the new snapshots, and callback actors
+   * get the events sent to them.
+   * @param keys the keys of the invocations that are still unfinished after the step
    */
   follow(name: string, keys: readonly string[], { live, forCallbacks = [] }: StepResult): void {
     const actor = this.#getActor(name);
@@ -88,7 +89,7 @@ export class Attempts {
     actor.early.delete(child.key);
   }
 
-  /** Stops an attempt after the calls that are queued for it. A pending promise has its signal aborted. */
+  /** Stops an attempt once the calls already queued for it have run. A pending promise has its signal aborted. */
   stop(id: number): void {
     const attempt = this.#attempts.get(id);
     if (attempt === undefined) return;
@@ -107,7 +108,7 @@ export class Attempts {
     });
   }
 
-  /** Stops all attempts. Those that have not started yet never start. */
+  /** Stops all attempts, including those that are queued and have not started yet. */
   close(): void {
     for (const [id, attempt] of this.#attempts) {
       attempt.outcome ??= 'stopped';

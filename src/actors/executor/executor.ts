@@ -17,7 +17,7 @@ import type { RunnerHost } from './ports.ts';
 import type { ActorReport, Command, Report } from './protocol.ts';
 import { Runner } from './runner.ts';
 
-/** Starts one executor: a child process, or a `Runner` in this process. */
+/** Starts an executor, which runs the user's code either in a child process or in this process. */
 export type Launch = (listener: LinkListener, reportsTasks: boolean) => Link;
 
 /** The connection to one executor. */
@@ -29,7 +29,7 @@ export type Link = {
   kill(): void;
 };
 
-/** Receives the messages of one executor. `onEnd` is the last call. */
+/** Callbacks for the messages from one executor. None is called after `onEnd`. */
 export type LinkListener = {
   onLoad(): void;
   onHeartbeat(): void;
@@ -37,10 +37,10 @@ export type LinkListener = {
   onEnd(ending: Ending): void;
 };
 
-/** An executor has ended, and all its running work is lost. */
+/** Reports that an executor has exited, so that the steps and invocations it was running are lost. */
 export type Loss = Extract<ExecutorEffect, { type: 'recover' }>;
 
-/** The result of a call, or why it has none. `isLost` means that the executor has ended for another reason. */
+/** The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed. */
 export type Returned<T> =
   | { readonly value: T; readonly failure?: undefined }
   | { readonly failure: string; readonly isLost?: true };
@@ -53,29 +53,29 @@ type ExecutorOwner = {
 
 type PendingCall = {
   readonly command: Extract<Command, { type: 'call' }>;
-  /** The number of pings before the call. */
+  /** The ping count when the call was made. Pings are periodic, so the count gives the call's age. */
   readonly pings: number;
   done(returned: Returned<unknown>): void;
 };
 
-/** The default time for which one actor may hold the executor's thread, in milliseconds. */
+/** The default limit on how long one actor may block the executor's thread, in milliseconds. */
 export const EXECUTOR_TIMEOUT_MS = 5000;
-/** Further calls fail at once, so that their arguments do not pile up while the executor is held. */
+/** The maximum number of pending calls. Further calls fail at once, so that a blocked executor cannot fill memory. */
 const MAX_CALLS = 10_000;
-/** A call fails after this long. Otherwise promises that never settle would use up `MAX_CALLS` for good. */
+/** The timeout of a call. Without it, promises that never settle would count against `MAX_CALLS` forever. */
 const CALL_MS = 30_000;
 
 const stepper = createStepper(executorMachine);
 
 /**
- * The node's side of `protocol.ts`. It keeps an executor running, as `executorMachine` directs, and holds commands back
- * while there is none.
+ * The node's handle to its executor, the process that runs user code. It starts and restarts the executor as the
+ * statechart `executorMachine` directs, and buffers commands while no executor is running.
  */
 export class Executor {
   readonly notices = new Subject<Notice>();
-  /** How often an executor has ended without a request to do so. */
+  /** The number of times that an executor has crashed or was killed, and had to be restarted. */
   restarts = 0;
-  /** Why the latest start has failed; null once an executor has loaded the user's modules. */
+  /** The reason why the executor failed to start. Reset to null once an executor has loaded the user's modules. */
   problem: string | null = null;
   readonly #launch: Launch;
   readonly #timers: Timers;
@@ -85,7 +85,7 @@ export class Executor {
   readonly #onStopped: (() => void)[] = [];
   #link: Link | null = null;
   #owner: ExecutorOwner | null = null;
-  /** The present executor has got commands of the owner. */
+  /** Whether the current executor has run steps or invocations. If so, it is replaced when the owner detaches. */
   #isUsed = false;
   #commands: Command[] = [];
   #isRunning = false;
@@ -93,7 +93,7 @@ export class Executor {
   #lastId = 0;
   #pings = 0;
 
-  /** @param timeoutMs an executor is killed if it sends no heartbeat for this long */
+  /** @param timeoutMs the executor is killed if it sends no heartbeat for this long */
   constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer'>, timeoutMs = EXECUTOR_TIMEOUT_MS) {
     this.#launch = launch;
     this.#timers = ports.timers;
@@ -102,30 +102,30 @@ export class Executor {
     this.#chart.start({ maxSilentTicks: Math.ceil(timeoutMs / TICK_MS) });
   }
 
-  /** Whether an executor takes commands now. */
+  /** Whether an executor is running and accepts commands. */
   get isRunning(): boolean {
     return this.#isRunning;
   }
 
-  /** Returns an id for a step, an attempt or a call. It is unique for all owners of this node. */
+  /** Returns a new id for a step, an attempt or a call. Ids are never reused while this node runs. */
   createId(): number {
     this.#lastId += 1;
     return this.#lastId;
   }
 
-  /** Sends all reports about actors to this owner, until `detach`. */
+  /** Routes the executor's reports about actors to `owner`, until `detach` is called. */
   attach(owner: ExecutorOwner): void {
     this.#owner = owner;
   }
 
-  /** Ends the ownership. An executor that has run code for it is replaced. */
+  /** Disconnects the owner. If the executor has run the owner's actors, it is replaced, so that their code stops. */
   detach(): void {
     this.#owner = null;
     this.#commands = this.#commands.filter(({ type }) => type === 'call');
     if (this.#isUsed) this.#tell({ type: 'ownership.ended' });
   }
 
-  /** Queues a command of the owner, which must call `flush` afterwards. */
+  /** Queues a command for the executor. Nothing is sent until `flush` is called. */
   send(command: Command): void {
     this.#commands.push(command);
   }
@@ -138,7 +138,7 @@ export class Executor {
     this.#link?.send(commands);
   }
 
-  /** Calls a function of `RunnerHost.calls`. The caller's types must match that function. */
+  /** Calls the function named `method` in the executor. The argument and `T` are not checked against its signature. */
   call<T>(method: string, argument: unknown, done: (returned: Returned<T>) => void): void {
     if (this.#chart.snapshot.status !== 'active')
       return done({ failure: 'the node has stopped', isLost: true });
@@ -155,7 +155,7 @@ export class Executor {
     });
   }
 
-  /** Stops the executor for good, and calls `done` when it has ended. */
+  /** Stops the executor without restarting it, and calls `done` when it has exited. */
   stop(done: () => void = () => {}): void {
     if (this.#chart.snapshot.status !== 'active') return done();
     this.#onStopped.push(done);
@@ -163,7 +163,7 @@ export class Executor {
   }
 
   #tell(event: ExecutorEvent): void {
-    // A process can send a message just before the node changes its state.
+    // Ignore events that the statechart no longer expects, such as a heartbeat that was already in flight.
     if (this.#chart.snapshot.status !== 'active' || !this.#expects(event)) return;
     this.#chart.inbox.next(event);
     if (this.#chart.snapshot.status === 'active') return;
@@ -192,7 +192,7 @@ export class Executor {
     }
   }
 
-  /** Also fails the calls that have waited for too long. */
+  /** Pings the executor, and fails the calls that have waited longer than `CALL_MS`. */
   #ping(): void {
     this.#link?.ping();
     this.#pings += 1;
@@ -215,7 +215,7 @@ export class Executor {
     this.#link = this.#launch(listener, reportsTasks);
   }
 
-  /** Starts to use a new executor. It also gets the calls that the previous one has not answered. */
+  /** Starts using a new executor, and resends the calls that the previous executor left unanswered. */
   #resume(): void {
     this.#isRunning = true;
     this.problem = null;
@@ -253,7 +253,7 @@ export class Executor {
     emit(this.notices, { kind: 'executor', text });
     if (typeof culprit === 'object' && culprit?.actor === '')
       this.#return(culprit.id, { failure: ending.reason });
-    // An unknown culprit may be a call, so none is repeated.
+    // If no actor is to blame, a pending call may have caused the crash. Fail all calls instead of resending them.
     if (culprit === null || culprit === 'module') this.#failCalls('the executor has restarted');
     this.#owner?.receive(loss);
   }
@@ -271,10 +271,10 @@ function describeCulprit(culprit: Loss['culprit']): string {
   return ` because of ${culprit.actor === '' ? 'a schema, a migration or the authorize hook' : formatName(culprit.actor)}`;
 }
 
-/** The ending of an executor that the node has asked to end. */
+/** Describes the exit of an executor that stopped at the node's request. */
 export const FINISHED: Ending = { reason: 'the node has ended it', suspect: null, isCertain: false };
 
-/** Runs the user's code in this process, on the thread of the node. */
+/** Returns a launcher for an executor that runs user code on the node's own thread, without a child process. */
 export function launchInProcess(host: Omit<RunnerHost, 'send'>, onRunner?: (runner: Runner) => void): Launch {
   return (listener) => {
     const runner = new Runner({ ...host, send: listener.onReports });

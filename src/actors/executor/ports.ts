@@ -5,35 +5,35 @@ import type { ActorTypes } from '../actor-types.ts';
 import type { Fault } from '../step.ts';
 import type { Report } from './protocol.ts';
 
-/** The dependencies of a `Runner`. */
+/** The dependencies of a `Runner`, the object that runs user code inside the executor. */
 export type RunnerHost = {
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
-  /** Without a process that can be replaced: a call into an invocation is interrupted after this many milliseconds. */
+  /** The time limit for one synchronous call into an invocation. Set only if there is no executor process to kill. */
   readonly invocationTimeoutMs?: number;
   readonly timers: Timers;
   readonly tracer?: ActorTracer | undefined;
-  /** Further functions that the node can call, besides `show` and `validate`. They may return a promise. */
+  /** Extra functions that the node can call by name, besides `show` and `validate`. They may be async. */
   readonly calls?: { readonly [method: string]: (argument: never) => unknown };
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   wallMs(): number;
-  /** Calls `run` after the input that has already arrived. */
+  /** Schedules `run` for later, after the input that has already arrived has been handled. */
   defer(run: () => void): void;
   send(reports: readonly Report[]): void;
 };
 
-/** Runs user code under a deadline, and knows for which actor it runs. `sandbox.ts` has the real one. */
+/** Runs user code under a deadline, and tracks which actor the code belongs to. See `sandbox.ts`. */
 export type Sandbox = {
   /**
-   * Runs a function, and interrupts it if one call of `as` within it exceeds the timeout, by default that of steps.
+   * Runs a function, and interrupts it if any `as` call inside it exceeds `timeoutMs` (default: the step timeout).
    * Warning: an interruption skips all `catch` and `finally` blocks.
-   * @returns why it was interrupted, or null
+   * @returns the reason for the interruption, or null if there was none
    */
   limit(run: () => void, timeoutMs?: number): Fault | null;
   /** Runs a function outside of the async context of its caller. */
   isolate(run: () => void): void;
-  /** Calls user code, so that what it does now or later is attributed to the task. */
+  /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */
   as<T>(task: Task, call: () => T): T;
 };
 

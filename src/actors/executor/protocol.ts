@@ -6,14 +6,15 @@ import type { Source } from '../sources.ts';
 import type { Cause, Fault, StepResult } from '../step.ts';
 
 /**
- * The messages between a node and its executor. They are plain data, and arrive in order. The node keeps all that must
- * survive: queues, timers, retries and commits. The executor keeps only the objects of the user's code.
+ * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data
+ * and arrive in order. The node holds the queues, timers, retries and commits, so they survive an executor crash. The
+ * executor holds only the user's objects.
  */
 
-/** The cause of a step as the node knows it. An event from an invocation can hold any value, so it stays in the executor. */
+/** The trigger of a step. An invocation's event may not be serializable, so the node gets only its id (`HeldEvent`). */
 export type JobCause = Exclude<Cause, { type: 'invocation' }> | HeldEvent;
 
-/** The `eventId` of an event that an earlier executor has held. No executor uses that number. */
+/** The `eventId` that marks an event as lost in an executor crash. Real event ids start at 1. */
 export const LOST_EVENT = 0;
 
 export type HeldEvent = {
@@ -21,16 +22,16 @@ export type HeldEvent = {
   readonly from: string | null;
   readonly to: Address;
   readonly eventId: number;
-  /** Null if the user's code has sent a value without a type. */
+  /** The event's type, or null if user code has sent a value without a type. */
   readonly eventType: string | null;
   readonly traceparent?: string | undefined;
 };
 
 export type StepOrder = {
-  /** Stays the same if the step is ordered again. */
+  /** The step's id. It stays the same if the node sends the step to the executor again. */
   readonly id: number;
   readonly cause: JobCause;
-  /** @see StepContext.token */
+  /** A unique string from which the step derives the keys of its timers, children and messages. */
   readonly token: string;
   /** If set, the step fails with this fault, and runs no user code. */
   readonly fault: Fault | null;
@@ -38,7 +39,7 @@ export type StepOrder = {
   readonly startByMs: number;
 };
 
-/** Consecutive steps of one actor. Each runs on the row that the one before has produced. */
+/** Consecutive steps of one actor. The first runs on `row`, and each later step on the previous step's result. */
 export type Turn = {
   readonly name: string;
   readonly epoch: string;
@@ -47,25 +48,25 @@ export type Turn = {
 };
 
 /**
- * The part of a `StepResult` that is plain data, and what the executor has derived from the rest. It has the whole `event`
- * only if the node has asked for that, and otherwise the event's type if the step is refused.
+ * The result of a step, in the serializable form that the executor sends to the node. `event` is complete only if the
+ * node has set `showsEvents`. Otherwise only a rejected step reports its event, and only the type.
  */
 export type StepReport = Omit<StepResult, 'live' | 'forCallbacks'> & {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly timeMs: number;
   readonly durationMs: number;
-  /** How `row` differs from the row on which the step ran. */
+  /** The difference between the actor's row before and after the step. */
   delta?: RowDelta | undefined;
   history?: ActorChange['step'];
-  /** @see ActorChange.cause */
+  /** The step's trigger as JSON, for the history checker. Set only in simulations and tests. */
   recordedCause?: string;
-  /** The source of each open invocation, by the invocation's key. */
+  /** The logic name and retry options of each unfinished invocation, keyed by invocation key. */
   sources?: ReadonlyMap<string, Source>;
-  /** The executor keeps objects of this step for running invocations, until it gets `follow` or `discard`. */
+  /** Set if running invocations need this step's result. The executor keeps it until `follow` or `discard`. */
   isRetained?: true;
 };
 
-/** One attempt of an invocation. The node has committed it. */
+/** The arguments for starting one attempt of an invocation. The node sends them after committing the attempt. */
 export type AttemptOrder = {
   readonly id: number;
   readonly name: string;
@@ -76,37 +77,37 @@ export type AttemptOrder = {
   readonly invocation: Invocation;
 };
 
-/** The argument of the call `show`, which returns a `Shown`. */
+/** The argument of the executor call `show`, which loads and migrates an actor in memory for a read. */
 export type ShowCall = { readonly name: string; readonly row: ActorRow };
 
 export type Command =
-  /** Runs some or all of these steps, and answers with `steps`. */
+  /** Runs these steps, or as many as fit in one time slice. The executor answers with a `steps` report. */
   | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
-  /** The step of this event is over. */
+  /** Frees an invocation's event in the executor, because the step that it triggered has finished. */
   | { readonly type: 'release'; readonly eventId: number }
-  /** A row of the actor is committed, with the invocations `keys`. `step` is the id of its step, if that is retained. */
+  /** Announces a commit of the actor. `keys` lists its unfinished invocations; `step` is the id of a retained step. */
   | {
       readonly type: 'follow';
       readonly name: string;
       readonly keys: readonly string[];
       readonly step: number | null;
     }
-  /** The retained step will never be committed. */
+  /** Frees the retained result of a step that will never be committed. */
   | { readonly type: 'discard'; readonly step: number }
   | { readonly type: 'start'; readonly attempt: AttemptOrder }
   | { readonly type: 'stop'; readonly id: number }
-  /** Calls `show` or a function of `RunnerHost.calls`, and answers with `return`. */
+  /** Calls `show`, `validate` or a function of `RunnerHost.calls`. The executor answers with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 
-/** The reports that concern the actors of the current ownership. */
+/** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */
 export type ActorReport =
-  /** For each turn, the reports of its first steps. The other steps have not run. */
+  /** The results of a `run` command, one list per turn. A list is shorter than its turn if later steps did not run. */
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
-  /** The actor must be suspended: an invocation was interrupted, or the executor drops its events because too many wait. */
+  /** Asks the node to suspend the actor, because an invocation was interrupted or has sent too many events. */
   | ({ readonly type: 'fault'; readonly name: string } & Fault)
-  /** An attempt is over. With `retriedError` the node retries it; otherwise an `event` with its result came before. */
+  /** An attempt has ended. If `retriedError` is set, the node retries it. Otherwise its result came as an `event`. */
   | {
       readonly type: 'settled';
       readonly id: number;
@@ -122,5 +123,5 @@ export type Report =
       readonly actor?: string;
       readonly text: string;
     }
-  /** The result of a call, or why it has none. */
+  /** The answer to a `call` command: the return value, or an error message in `failure`. */
   | { readonly type: 'return'; readonly id: number; readonly value?: unknown; readonly failure?: string };

@@ -13,26 +13,26 @@ import type { RunnerHost } from './ports.ts';
 import type { Command, JobCause, Report, ShowCall, StepOrder, StepReport, Turn } from './protocol.ts';
 import { type ValidateCall, validateField } from './validation.ts';
 
-/** An actor's turn ends after this long, so that other actors run. */
+/** The time slice for one actor's consecutive steps. After it, the next actor runs. */
 const TURN_MS = 10;
-/** A batch of steps ends after this long, so that their results are committed. */
+/** The time limit for one batch of steps. After it, the results go to the node so that they can be committed. */
 const BATCH_MS = 25;
 /** The maximum number of waiting events from an actor's own invocations. Beyond this, the actor is suspended. */
 const MAX_EVENTS = 100_000;
-/** The maximum number of reports in a message, so that the node serves other input in between. */
+/** The maximum number of reports per message, so that one large message does not block the node. */
 const MAX_REPORTS = 1000;
-/** Further lines of the `log` action are dropped until the next message to the node. */
+/** The maximum number of lines from XState's `log` action per message to the node. Further lines are dropped. */
 const MAX_LOG_LINES = 1000;
 
-/** The executor's side of `protocol.ts`. It is the only code of a node that calls into the user's machines. */
+/** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
 export class Runner {
   readonly #host: RunnerHost;
   readonly #attempts: Attempts;
-  /** The events that user code has sent asynchronously, until their steps are over. */
+  /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
   readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
   readonly #eventCounts = new TransientMap<string, number>();
   readonly #flooded = new Set<string>();
-  /** The uncommitted steps that running invocations will follow. */
+  /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
   readonly #retained = new TransientMap<number, StepResult>();
   #tasks: { readonly actor: string; run(): void }[] = [];
   #reports: Report[] = [];
@@ -92,7 +92,7 @@ export class Runner {
     if (id !== null) this.#retained.delete(id);
   }
 
-  /** Runs the turns in order, until the time of the batch is over. */
+  /** Runs each actor's steps in order, and reports the results. It stops early once `BATCH_MS` has passed. */
   #runBatch(turns: readonly Turn[], showsEvents: boolean): void {
     const { sandbox, tracer, nowMs, wallMs } = this.#host;
     const reports = turns.map((): StepReport[] => []);
@@ -132,7 +132,7 @@ export class Runner {
     const beganMs = nowMs();
     const context = this.#createContext(epoch, order.token);
     const cause = this.#resolveCause(order.cause);
-    // The clock was set back after the timer became due. Storing the row again makes the owner wait for it anew.
+    // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
     if (cause.type === 'timer' && context.nowMs < (row?.dueMs ?? 0)) {
       const report: StepReport = { row, timeMs: context.nowMs, durationMs: 0 };
       if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, {});
@@ -157,7 +157,7 @@ export class Runner {
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
     else if (result.refusal !== undefined && event !== undefined) report.event = { type: String(event.type) };
     const after = result.row === undefined ? row : result.row;
-    // An `index` job may come before the actor's recovery, and must not start its invocations.
+    // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
     if (after?.needsRecovery && cause.type !== 'index') report.sources = this.#findSources(name, after);
     if (live !== undefined || forCallbacks.length > 0) {
       this.#retained.set(order.id, result);
@@ -168,7 +168,7 @@ export class Runner {
 
   #resolveCause(cause: JobCause): Cause {
     if (cause.type !== 'invocation') return cause;
-    // The event is missing if it ended an earlier executor. Its step then only records that fault.
+    // The event is missing if it crashed the previous executor. The step then only records that failure.
     const { event } = this.#events.get(cause.eventId) ?? { event: { type: cause.eventType as string } };
     return { ...cause, event };
   }
@@ -256,7 +256,7 @@ export class Runner {
     );
   }
 
-  /** Sends the reports, and then runs queued calls into invocations. Those may take long, so the reports go first. */
+  /** Sends the reports, and then runs the queued calls into invocations. Reports go first because calls may be slow. */
   #flush(): void {
     if (this.#isClosed) return;
     this.#logLines = 0;
@@ -265,7 +265,7 @@ export class Runner {
     if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
   }
 
-  /** Runs queued calls into invocations for the time of one turn. They have no step timeout. */
+  /** Runs queued calls into invocations for up to `TURN_MS`. The step timeout does not apply to them. */
   #runTasks(): void {
     const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
     const endMs = nowMs() + TURN_MS;

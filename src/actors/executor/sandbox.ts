@@ -27,7 +27,7 @@ export type SandboxOptions = {
    * errors that cannot be attributed to an actor are left to the host application.
    */
   readonly ownsProcess: boolean;
-  /** Called whenever a task begins or ends, with the task that runs now. */
+  /** Called with the task when user code starts running, and with null when it stops. */
   onSwitch?(task: Task | null): void;
 };
 
@@ -46,19 +46,19 @@ const open = new Set<SandboxOptions>();
 const ENTRY = '__actorumBatch';
 const mainGlobal = runInThisContext('globalThis') as object;
 
-/** What this thread is running, for the watchdog thread. All sandboxes of a process share it. */
+/** Shared memory that tells the watchdog thread what this thread is running. There is one per process. */
 export const board = new TaskBoard();
 let watchdog: { takeStack(): string | undefined } | null = null;
 
-/** Returns the task whose code runs now, also after an `await`. */
+/** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
 export function currentTask(): Task | undefined {
   return blame.getStore()?.task;
 }
 
 /**
- * Starts the thread that interrupts long steps, unless it runs already. It cannot run if this is not the main thread, or
- * if an application has bundled this package.
- * @param supervision given in an executor process
+ * Starts the watchdog thread, which interrupts steps that run too long. Does nothing if the watchdog is already
+ * running, if this is not the main thread, or if a bundler has left out the watchdog's file.
+ * @param supervision the socket to the node and the executor timeout. Set only in an executor process
  */
 export function startWatchdog(supervision: WatchdogData['supervision'] = null): void {
   const file = builtModuleFile('watchdog');
@@ -72,9 +72,9 @@ export function startWatchdog(supervision: WatchdogData['supervision'] = null): 
 /**
  * Creates the production sandbox for user code. It protects against bugs, not against malicious code.
  *
- * Steps run within `Runtime.evaluate` of an inspector session that opens no port, because V8 continues after that call
- * when the watchdog terminates it. Without a watchdog, the timeout of that call takes its place. That timeout also counts
- * the time at a breakpoint.
+ * Steps run inside `Runtime.evaluate` of an inspector session that opens no port. When the watchdog terminates a step,
+ * V8 unwinds only to that call, so the process survives. If there is no watchdog, the `timeout` option of
+ * `Runtime.evaluate` enforces the deadline. It also counts time spent at a breakpoint.
  */
 export function openSandbox(options: SandboxOptions): Sandbox & { close(): void } {
   const { stepTimeoutMs, warn, onSwitch } = options;
@@ -115,13 +115,13 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       entry.run = null;
       if (ended?.errors.length) throw ended.errors[0];
       if (ended !== null) return null;
-      // The interruption has skipped the cleanup in `as`.
+      // The interruption has skipped the `finally` block in `as`, so do that cleanup here.
       blame.enterWith(undefined);
       board.endTask();
       onSwitch?.(null);
       return { reason, stack: watchdog?.takeStack() };
     },
-    // Each call gets its own resource, because `enterWith` and an interruption change the stores of a resource.
+    // Use a fresh `AsyncResource` per call, because `enterWith` and interruptions leave stale context on a resource.
     isolate: (run) => outsideOfRequests(() => new AsyncResource('actorum').runInAsyncScope(run)),
     as(task, call) {
       onSwitch?.(task);

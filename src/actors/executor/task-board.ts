@@ -3,10 +3,10 @@ const STEP_TIMEOUT = 1;
 const LOOP_TURNS = 2;
 const LABEL_BYTES = 3;
 const HEADER_BYTES = 16;
-/** Enough for an actor's name, whose id has at most 1 KiB. */
+/** The space for the label of a task. It must fit an actor's name, and an actor id has at most 1 KiB. */
 const MAX_LABEL_BYTES = 4096;
 
-/** Shared memory in which the main thread notes what it runs. The watchdog reads it while that thread is held. */
+/** Shared memory in which the main thread records its task. The watchdog can read it while that thread hangs. */
 export class TaskBoard {
   readonly memory: SharedArrayBuffer;
   readonly #numbers: Int32Array;
@@ -19,7 +19,7 @@ export class TaskBoard {
     this.#label = Buffer.from(memory, HEADER_BYTES);
   }
 
-  /** Identifies the call into user code that runs now; 0 between such calls. */
+  /** A sequence number for the running call into user code, or 0 if no such call is running. */
   get taskNumber(): number {
     return Atomics.load(this.#numbers, TASK_NUMBER);
   }
@@ -42,7 +42,7 @@ export class TaskBoard {
     Atomics.store(this.#numbers, STEP_TIMEOUT, ms);
   }
 
-  /** Changes whenever the event loop has turned. It is 0 while the user's modules load, which may take long. */
+  /** A counter that changes while the event loop makes progress. It is 0 until the user's modules have loaded. */
   get loopTurns(): number {
     return Atomics.load(this.#numbers, LOOP_TURNS);
   }
@@ -51,7 +51,7 @@ export class TaskBoard {
     Atomics.store(this.#numbers, LOOP_TURNS, (this.loopTurns % 2 ** 30) + 1);
   }
 
-  /** Names the task to which the running code belongs, also after an `await`. */
+  /** The label of the task that the running code belongs to, even after an `await`. Empty if there is none. */
   get label(): string {
     return this.#label.toString('utf8', 0, Atomics.load(this.#numbers, LABEL_BYTES));
   }

@@ -4,22 +4,22 @@ import type { ActorTypes } from '../actor-types.ts';
 import { type Issue, validate, validateEvent } from '../schemas.ts';
 import { Unstorable } from '../values.ts';
 
-/** The executor's call `validate`, which runs the schemas of a machine. */
+/** Validates events and inputs against a machine's schemas. Schemas are user code, so the executor runs it. */
 
-/** Asks to validate an event or an input, as `Codec` has encoded it. */
+/** A request to validate an event or an input for the actor `type/id`. */
 export type ValidateCall = {
   readonly type: string;
   readonly id: string;
   readonly field: 'event' | 'input';
-  /** Null for an input that was left out. */
+  /** The encoded event or input. Null if the client has given no input. */
   readonly text: string | null;
 };
 
 export type Validation = {
-  /** The parsed value, encoded; null if the machine has no schema for it, or if there are issues. */
+  /** The schema's output, encoded. Null if the machine has no schema for the value, or if the value is invalid. */
   readonly text: string | null;
   readonly issues?: readonly Issue[];
-  /** For an event: why the input `{ id }`, with which the event would create its actor, is invalid. */
+  /** Set if the event cannot create its actor, because the input schema rejects the default input `{ id }`. */
   readonly implicitIssues?: readonly Issue[] | undefined;
 };
 
@@ -54,7 +54,7 @@ export async function validateField(
   }
 }
 
-/** Reports whether a client may send this. XState raises the other `xstate.*` events itself. */
+/** Reports whether a value is an event that clients may send. Types that start with `xstate.` are mostly reserved. */
 export function isClientEvent(event: unknown): event is AnyEventObject {
   if (!isFields(event) || typeof event.type !== 'string' || event.type === '') return false;
   return !event.type.startsWith('xstate.') || event.type === 'xstate.route';

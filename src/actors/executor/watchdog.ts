@@ -6,30 +6,31 @@ import { monotonicMs, sleep } from '../../host/clock.ts';
 import { TaskBoard } from './task-board.ts';
 
 /**
- * The watchdog thread. It interrupts a step that passes its deadline. In an executor process it also answers the node's
- * pings, and kills the process if one task holds the main thread for too long, or if the node is gone.
+ * The start-up data of the watchdog thread. The watchdog interrupts steps that pass their deadline. In an executor
+ * process it also answers the node's pings, and kills the process if one task blocks the main thread for too long, or
+ * if the node stops pinging.
  */
 
 export type WatchdogData = {
   readonly memory: SharedArrayBuffer;
-  /** Takes the stack of each interrupted step. */
+  /** The port on which the watchdog posts the stack trace of each interrupted step. */
   readonly stacks: MessagePort;
-  /** The socket to the node, and the longest time for which a task may hold the thread. Null in an embedded node. */
+  /** The socket to the node, and how long a task may block the main thread. Null if this is no executor process. */
   readonly supervision: { readonly fd: number; readonly timeoutMs: number } | null;
 };
 
-/** The last line that the watchdog sends to the node. Before it come heartbeats, which are empty lines. */
+/** The watchdog's final message to the node, which says why it kills the executor. It is sent as one line of JSON. */
 export type LastWords = {
   readonly reason: string;
   readonly stack?: string | undefined;
-  /** The label of the task that has held the thread; null if the node has been silent. */
+  /** The label of the task that blocked the thread, or null if the cause is that the node stopped pinging. */
   readonly label: string | null;
 };
 
 const TICK_MS = 50;
-/** A native call delays the stack until it returns, so the watchdog waits only this long for it. */
+/** How long to wait for the main thread's stack trace. None is available while that thread is in native code. */
 const STACK_MS = 250;
-/** A short executor timeout must not end the executor of a node that is merely busy. */
+/** The minimum time to wait for a ping, so a short executor timeout does not mistake a busy node for a dead one. */
 const MIN_SILENCE_MS = 2000;
 const MAX_FRAMES = 30;
 
@@ -39,21 +40,21 @@ const node = supervision && new Socket({ fd: supervision.fd });
 
 /** The running step, and how long it has run. */
 let step = { number: 0, ms: 0 };
-/** How long each task has held the thread since the event loop last turned, by its label. */
+/** How long each task has blocked the main thread in the current event loop iteration, keyed by task label. */
 const held = new Map<string, number>();
-/** The label of the latest task that was seen. The label between tasks is empty. */
+/** The label of the task that the watchdog saw running most recently. */
 let latestLabel = '';
 let loopTurns = 0;
 let silentMs = 0;
 let isDebugging = false;
-/** The main thread has answered the debugger that is attaching. That takes time, which is not the task's. */
+/** True while the watchdog's debugger attaches to the main thread. That time is not charged to the running task. */
 let isAttaching = false;
 let isEnding = false;
 
 /**
- * Attaches a debugger to the main thread for a moment. If another debugger holds that thread at a breakpoint, all clocks
- * start again.
- * @param onStack if given, the thread is paused for this call. It returns whether to terminate the running code
+ * Briefly attaches a debugger to the main thread. If a user's debugger has paused that thread at a breakpoint, the
+ * measured run times are reset, so that debugging causes no timeout.
+ * @param onStack if given, it is called while the thread is paused, and returns whether to terminate the running code
  */
 async function debug(onStack?: (stack: string) => boolean): Promise<void> {
   if (isDebugging) return;
@@ -101,7 +102,7 @@ function formatStack(frames: readonly Debugger.CallFrame[], urls: ReadonlyMap<st
   return ['Interrupted', ...lines].join('\n');
 }
 
-/** Whether a time has just passed half of its limit. A breakpoint is looked for then, so that half the time remains after it. */
+/** Reports whether `ms` has crossed half of `limitMs` in this tick. The watchdog then checks for a breakpoint. */
 function passesHalf(ms: number, elapsedMs: number, limitMs: number): boolean {
   return ms >= limitMs / 2 && ms - elapsedMs < limitMs / 2;
 }
@@ -123,7 +124,7 @@ function watchStep(elapsedMs: number): void {
   });
 }
 
-/** Counts the time for each task separately, because many correct tasks can run before the event loop turns. */
+/** Kills the executor if one task blocks the event loop too long. Tasks are timed separately. */
 function watchThread(elapsedMs: number, timeoutMs: number): void {
   if (board.loopTurns !== loopTurns) held.clear();
   loopTurns = board.loopTurns;
@@ -136,7 +137,10 @@ function watchThread(elapsedMs: number, timeoutMs: number): void {
   if (ms >= timeoutMs) void endHeldProcess(label, timeoutMs);
 }
 
-/** Returns the time without a task since this task was last seen. A chain of microtasks spends half its time so. */
+/**
+ * Returns the time spent outside any task since the watchdog last saw this task. That time is charged to the task,
+ * because an endless chain of microtasks spends about half of its time between callbacks.
+ */
 function takeGap(label: string): number {
   if (label === '') return 0;
   const gapMs = label === latestLabel && held.has(label) ? (held.get('') ?? 0) : 0;
@@ -162,7 +166,7 @@ async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
   if (isEnding) end({ reason, stack, label });
 }
 
-/** A node that is stopped may have lost its actors to another node. */
+/** Kills the executor if the node stops pinging, because another node may have taken over its actors by then. */
 function watchNode(elapsedMs: number, timeoutMs: number): void {
   silentMs += elapsedMs;
   if (loopTurns === 0) silentMs = 0;
@@ -173,7 +177,7 @@ function end(words: LastWords): void {
   node?.write(`${JSON.stringify(words)}\n`, killProcess);
 }
 
-/** Kills this process and the programs that it has started. */
+/** Kills this process and all child processes that it has started. */
 function killProcess(): void {
   process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL');
 }
@@ -187,7 +191,7 @@ node?.on('close', killProcess).on('error', killProcess);
 for (;;) {
   const beganMs = monotonicMs();
   await sleep(TICK_MS);
-  // Time in which the whole process was stopped, or had no CPU, does not count.
+  // Cap the elapsed time, so that a task is not charged for time in which the whole process was not running.
   const elapsedMs = isAttaching ? 0 : Math.min(monotonicMs() - beganMs, 2 * TICK_MS);
   watchStep(elapsedMs);
   if (supervision === null) continue;
