@@ -7,7 +7,7 @@ import { plainText, revive, richText } from '../client/values.ts';
 import { isFields } from '../protocol/values.ts';
 import type { Limit } from './authorization.ts';
 
-/** Formats actor snapshots for clients. disclosure.ts decides who gets which. */
+/** The client for which an actor snapshot is formatted: its response format, and the limit on what it may see. */
 
 type Audience = {
   /**

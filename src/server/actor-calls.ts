@@ -45,7 +45,7 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'
 
 /**
  * Validates, authorizes and executes a write request for one actor.
- * @returns the log index of the write, the JSON response body, and a cursor as in `ActorRead`
+ * @returns the log index of the write, the JSON response body, and a signed cursor if an `authorize` hook applies
  * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
  */
 export async function callActor(
@@ -91,14 +91,14 @@ export async function callActor(
 }
 
 /**
- * Hashes an encoded event or input before its schema has parsed it. A schema may add another default to each repetition,
- * and a sender of webhooks may write the fields in another order.
+ * Hashes an event or input, to detect an idempotency key that is reused for other data. A retry must get the same hash,
+ * so the hash ignores field order, and is taken before a schema adds defaults that may vary.
  */
 function hashPayload(text: string): number {
   return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
 }
 
-/** Discards the dead letters of an actor whose type the code lacks. */
+/** Discards the dead letters of an actor whose type is not in the deployed code. */
 async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index: number; body: string }> {
   const { actors, ask } = caller;
   const { actor, id } = call;
@@ -112,7 +112,7 @@ async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index:
   return { index, body: JSON.stringify({ index }) };
 }
 
-/** @param text the call's encoded event or input */
+/** Converts a write request into the action that the `authorize` hook decides. `text` is the encoded event or input. */
 function buildQuestion(call: ActorCall, text: string | null): Question {
   const { actor: type, id } = call;
   if (call.type === 'send') return { action: 'send', type, id, event: text as string };
@@ -145,9 +145,9 @@ export async function admit(
 
 /**
  * Throws the error for an actor type that this node does not run.
+ * @param id if given, the 404 lists this actor's dead letters, unless an `authorize` hook applies to the caller
  * @throws HttpError 503 if another PostgreSQL worker runs the type, and otherwise 404. The 404 message lists the known
- *   types if the caller is allowed to see them
- * @param id the actor whose dead letters the 404 lists. As for a missing actor, callers of the hook do not get them
+ * types if the caller is allowed to see them
  */
 async function throwUnknownType({ actors, ask }: Caller, type: string, id?: string): Promise<never> {
   if (await actors.hasElsewhere?.(type))
@@ -173,9 +173,9 @@ export type ActorRead = {
   readonly written: number;
   /** The log index at which the read was served. */
   readonly index: number;
-  /** The signed form of `index`; undefined if no `authorize` hook applies. */
+  /** A signed form of `index`, from which the client can start a stream. Undefined if no `authorize` hook applies. */
   readonly cursor: string | undefined;
-  /** The fields for the error if the actor does not exist. */
+  /** Extra fields for the 404 response if the actor does not exist: the dead letters addressed to it. */
   readonly absent?: object;
 };
 
@@ -187,7 +187,7 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   const text =
     view && (await read.show({ text: answerText(written, view, 'takes', fields), view, hasTakes: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
-  // The hook has no snapshot to judge by, so its callers do not get the dead letters of a missing actor.
+  // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
   const absent = view === null && read.caller.ask === null ? JSON.parse(`{${undelivered}}`) : {};
   return { text, written, index, cursor, absent };
 }
@@ -233,8 +233,8 @@ async function validateCall(
 }
 
 /**
- * Throws if an event would create its target actor with invalid input. Sending an event to an actor that does not exist
- * creates that actor with the input `{ id }`, in which the machine's input schema has found these issues.
+ * Throws if an event would create its target actor with invalid input. An event for an actor that does not exist
+ * creates it with the input `{ id }`, and `issues` lists why the machine's input schema rejects that input.
  */
 async function refuseImplicitInput(
   actors: ActorService,

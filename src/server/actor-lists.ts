@@ -6,31 +6,31 @@ import { type FieldCondition, matchesField } from '../protocol/index-entries.ts'
 import { timeField } from '../protocol/stored-actors.ts';
 import { type Caller, showListed } from './disclosure.ts';
 
-/** Lists and counts actors for a client. A store reads one index; this file applies the other conditions and the hook. */
+/** Lists and counts actors. The store uses one index; this file applies the other filters and the `authorize` hook. */
 
-/** What a request selects. */
+/** A request to list or count actors: the caller, the actor type and the filter. */
 export type Selection = {
   readonly caller: Caller;
   readonly type: string;
   readonly filter: ActorFilter;
-  /** @see ActorService */
+  /** The highest commit index that the client has seen, or null for a linearizable read. */
   readonly seen: number | null;
   /** Reports whether the client has disconnected. */
   isAbandoned(): boolean;
 };
 
-/** If conditions or the hook leave a page short, further actors are fetched in batches of this size. */
+/** The number of actors to fetch at a time when filters or the `authorize` hook have left a page incomplete. */
 const SCAN_PAGE_SIZE = 1000;
-/** Of several conditions, one with fewer matches than this is looked up, and the others are checked. */
+/** The page sizes of the trial queries that find the most selective of several `where` conditions. */
 const PROBE_SIZES = [100, 1000];
 const WHERE = 'where.';
 
-/** Whether a query parameter is a condition on an indexed field. */
+/** Whether a query parameter is a condition on an indexed field, such as `where.customer`. */
 export function isWhere(parameter: string): boolean {
   return parameter.startsWith(WHERE);
 }
 
-/** Returns the conditions of a query, such as `where.customer=c-7`. */
+/** Extracts the conditions on indexed fields, such as `where.customer=c-7`, from the query parameters. */
 export function parseWhere(query: {
   readonly [name: string]: string | undefined;
 }): readonly FieldCondition[] {
@@ -39,7 +39,7 @@ export function parseWhere(query: {
     .map(([parameter, text = '']) => ({ name: parameter.slice(WHERE.length), text }));
 }
 
-/** @throws HttpError 400 if a condition names no index; 503 if, during a rolling deploy, other code may have it */
+/** Checks that each `where` condition names an index. Throws 400 if not, or 503 during a rolling deploy. */
 export function checkWhere({ actors }: Caller, type: ActorType, where: readonly FieldCondition[]): void {
   const { marks } = type.indexes;
   const unknown = where.find(({ name }) => !marks.has(name));
@@ -53,12 +53,12 @@ export function checkWhere({ actors }: Caller, type: ActorType, where: readonly 
 }
 
 /**
- * Returns a page of the actors that match and that the caller may read. A full page ends with such an actor, so that the
- * cursor does not reveal the id of a hidden one.
+ * Returns a page of the matching actors that the caller may read. A full page always ends with a readable actor, so the
+ * pagination cursor does not reveal the id of a hidden actor.
  */
 export async function listActors(selection: Selection, options: ListOptions): Promise<Page<FoundActor>> {
   const { limit, withRows } = options;
-  // In a lookup, a further page would reveal that a hidden actor matches. So only a readable one counts as more.
+  // With `where`, fetch one extra readable actor. Otherwise `hasMore` could reveal that a hidden actor matches.
   const wanted = selection.filter.where === undefined ? limit : limit + 1;
   const items: FoundActor[] = [];
   let last = { hasMore: false, index: 0 };
@@ -70,7 +70,7 @@ export async function listActors(selection: Selection, options: ListOptions): Pr
   return { items: items.slice(0, limit), hasMore: last.hasMore || items.length > limit, index: last.index };
 }
 
-/** Counts actors by state value, status and version. With conditions on fields, it reads each match. */
+/** Counts actors by state value, status and version. With `where` conditions, it must scan all matching actors. */
 export async function countActors(
   selection: Selection,
 ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }> {
@@ -91,7 +91,7 @@ export async function countActors(
   };
   let index = 0;
   if (filter.where === undefined) {
-    // A store has separate groups for actors whose fields different code has computed.
+    // Merge the store's groups, because the store also separates actors by the code that indexed them.
     const counted = await caller.actors.counts(type, filter, seen);
     for (const group of counted.groups) add(group, group.count);
     return { groups: [...groups.values()], index: counted.index };
@@ -103,7 +103,7 @@ export async function countActors(
   return { groups: [...groups.values()], index };
 }
 
-/** Yields the store's pages, each reduced to what matches and what the caller may see. */
+/** Yields pages of actors from the store, keeping only those that match all filters and that the caller may read. */
 async function* scan(selection: Selection, options: ListOptions): AsyncGenerator<Page<FoundActor>> {
   const { caller, type, seen } = selection;
   const { where, beforeMs = Number.POSITIVE_INFINITY } = selection.filter;
@@ -113,24 +113,24 @@ async function* scan(selection: Selection, options: ListOptions): AsyncGenerator
     found !== null &&
     (found.actor.since ?? 0) <= beforeMs &&
     (where ?? []).every((condition) => matchesField(found.actor.fields, condition));
-  // A lookup is in the order of the ids. With `olderThan`, its cursors still have the form of those without conditions.
+  // With `olderThan`, a cursor must have the form `TIME/ID`. A `where` lookup is sorted by id, so add a dummy time.
   const agePrefix = where !== undefined && Number.isFinite(beforeMs) ? `${timeField(0)}/` : '';
   let after = options.after?.slice(agePrefix.length) ?? null;
   for (let { limit } = options; ; limit = SCAN_PAGE_SIZE) {
     const page = await caller.actors.list(type, filter, { ...options, after, limit }, seen);
     const shown = await Promise.all(page.items.filter(matches).map((one) => showListed(caller, type, one)));
-    // The hook may have hidden a field, and then the actor does not match.
+    // Filter again, because the `authorize` hook may have hidden a field that a condition needs.
     const items = shown.filter(matches).map((one) => ({ ...one, position: agePrefix + one.position }));
     yield { ...page, items };
     if (!page.hasMore) return;
     after = page.items.at(-1)?.position ?? null;
     await yieldToEventLoop();
-    // Without this, each retry of a client would add another running scan.
+    // Stop if the client has disconnected. Otherwise each of its retries would add another running scan.
     if (selection.isAbandoned()) throw unavailable('the connection is closed', 429);
   }
 }
 
-/** Puts a condition with few matches first, because the store looks that one up. */
+/** Moves a `where` condition with few matches to the front, because the store uses the index of the first one. */
 async function order({ caller, type, filter, seen }: Selection): Promise<readonly FieldCondition[]> {
   const { where = [] } = filter;
   if (where.length === 1) return where;

@@ -239,7 +239,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
-  // The hook may deny single steps, because the actor may have belonged to another user when they were written.
+  // Authorize each step separately, because the actor may have belonged to another user at the time of that step.
   const shown = await Promise.all(
     items.map(({ index: at, step }) =>
       unlessDenied(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
@@ -288,8 +288,8 @@ function parseFlag(text: string | undefined, name: string): boolean {
 }
 
 /**
- * Authorizes a list or a count, and returns what it selects.
- * @throws HttpError 401 or 403 if the hook denies it, 404 for an unknown type, and 400 for an unknown index
+ * Authorizes a list or count request, and returns its actor type and filter.
+ * @throws HttpError 401 or 403 if the `authorize` hook denies it, 404 for an unknown type, and 400 for an unknown index
  */
 async function select(
   caller: Caller,

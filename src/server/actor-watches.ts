@@ -23,14 +23,14 @@ const RECHECK_MS = 60_000;
 type ActorSink = ChangeSink & {
   /** Reports an error to the client. Without this method, an error just ends the stream. */
   fail?(error: unknown): void;
-  /** Calls `decide` when the client can take its result. Without this method, that is at once. */
+  /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
   schedule?(decide: () => Promise<void>): void;
 };
 
 type ActorStream = Required<Omit<PreparedStream, 'open'>> & { open(sink: ActorSink): void };
 
 /**
- * Prepares a stream of an actor's snapshots. `StreamDisclosure` decides which of them the client sees.
+ * Authorizes and prepares a stream of an actor's snapshots.
  * @throws HttpError if the client may not read the actor, or the snapshots after `since` are no longer stored
  */
 export async function prepareActor(
@@ -51,7 +51,7 @@ async function prepareAdmitted(read: Permission, since: Cursor | null): Promise<
   };
 }
 
-/** Returns a sink that passes on to `sink` what the client may see. It pauses the stream while the hook decides. */
+/** Wraps `sink` so that it gets only what the client may see. The stream pauses while the `authorize` hook runs. */
 function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): ChangeSink {
   const { schedule = (decide) => void decide() } = sink;
   let checkedMs = monotonicMs();
@@ -63,7 +63,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     hasFailed = true;
   };
   const send = (at: number, text: string | null) => !hasFailed && (text === null || sink.change(at, text));
-  // This runs on changes as well as on keep-alives, because a slow client gets no keep-alives.
+  // Reauthorizes the stream if due. It is called on changes too, because a slow client gets no keep-alives.
   const recheckIfDue = () => {
     if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
     checkedMs = monotonicMs();
@@ -108,14 +108,14 @@ export const MAX_WATCHED = 1000;
  * watched actor may still write one snapshot after the buffer has signalled backpressure.
  */
 const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
-/** How many snapshots of one response the `authorize` hook decides at a time. Each may be 12 MB. */
+/** The maximum number of concurrent `authorize` checks per response. It bounds memory, as a snapshot can be 12 MB. */
 const MAX_DECIDING = 16;
 
-/** Lets the actors of one response take turns while its client is slow, or while the hook is busy. */
+/** Flow control for the actors that share one response. They queue while the client or the `authorize` hook is slow. */
 class Turns {
-  /** True from a write that has filled the response's buffer until its `drain`. */
+  /** True while the response's buffer is full, until its `drain` event. */
   isFull = false;
-  /** What to do when there is room again, in FIFO order. */
+  /** The callbacks to run when the response can accept data again, in FIFO order. */
   readonly waiting = new Set<() => void>();
   #deciding = 0;
 
@@ -300,7 +300,7 @@ export async function waitFor(
     read,
     since ?? parseCursor(present.cursor ?? `${present.index}`, 'cursor'),
   );
-  /** Reads once more when the time has passed. The stream may have been silent only because this node is cut off. */
+  /** Reads the actor once more at the timeout. The stream may have missed changes because this node is partitioned. */
   const conclude = async () => {
     const { text, written } = await readActor(read, null);
     if (text !== null && take(written, text)) return text;

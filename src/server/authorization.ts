@@ -25,10 +25,10 @@ export type AuthorizedSnapshot = {
   readonly context: AnyEventObject['context'];
 };
 
-/** The conditions of a lookup: the text of each `where.NAME`, by the name. */
+/** The conditions of a list request. Maps each index name to the value of its `where.NAME` query parameter. */
 type Where = { readonly [name: string]: string };
 
-/** An action that a client requests, and its target. The `authorize` hook allows or denies it. Values are encoded by `Codec`. */
+/** An action that a client requests, and its target, for the `authorize` hook. Events and inputs are encoded. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
       | {
@@ -52,8 +52,8 @@ export type Question =
   | { readonly action: 'types' | 'metrics' | 'backup' | 'trace' | 'operate' };
 
 /**
- * The argument of the `authorize` hook. Which optional fields are set depends on `action`. With the type of all machines,
- * a check of `type` narrows `event`, `input` and `snapshot`.
+ * The argument of the `authorize` hook. Which optional fields are set depends on `action`. If `A` is the type of your
+ * machines, checking `type` narrows the types of `event`, `input` and `snapshot`.
  */
 export type AccessRequest<A extends Machines = Machines> = string extends keyof A
   ? AnyAccessRequest
@@ -118,13 +118,13 @@ export type Limited = {
    * the event types are shown. `details` reveals error messages, timers and invocations.
    */
   readonly show?: readonly ('output' | 'emitted' | 'events' | 'details')[];
-  /** The indexed fields that the client may see in lists, and find the actor by. By default, it may use none. */
+  /** The indexed fields that the client may see in lists and use in `where` filters. Default: none. */
   readonly fields?: readonly string[];
 };
 
 /**
- * The result of the `authorize` hook. `true` allows the request. A `Limited` object allows it, but hides part of the
- * actor; the answer to a change follows the result for `read`. Any other value denies it.
+ * The result of the `authorize` hook. `true` allows the request, and a `Limited` object allows it but hides part of the
+ * actor. Any other value denies it. The snapshot in a write's response is authorized separately, as a `read`.
  */
 export type Verdict =
   | boolean
@@ -145,9 +145,9 @@ export type Authorize<A extends Machines = Machines> = (
   request: AccessRequest<A>,
 ) => Verdict | Promise<Verdict>;
 
-/** A `Limited` result, applied to one snapshot. */
+/** The restrictions of a `Limited` result from the `authorize` hook, evaluated for one snapshot. */
 export type Limit = {
-  /** The rich JSON of `{ context }`, with the part of the context that the client may see. */
+  /** The part of the context that the client may see, as the JSON of `{ context }` with `$types` annotations. */
   readonly context: string;
   readonly show: NonNullable<Limited['show']>;
   readonly fields: readonly string[];
@@ -155,7 +155,7 @@ export type Limit = {
 
 /** The access that a client gets when the `authorize` hook allows its request. */
 export type Grant = {
-  /** Null if the client may see everything. It has a context only if the hook was asked about a snapshot. */
+  /** What the client may see, or null for everything. Its context is filled in only if a snapshot was being checked. */
   readonly limit: Limit | null;
   /** True if the hook called `snapshot()`. Its decision may then change whenever the actor's state changes. */
   readonly dependsOnActor: boolean;
@@ -163,28 +163,28 @@ export type Grant = {
 
 export const UNLIMITED: Grant = { limit: null, dependsOnActor: false };
 
-/** One call of the hook, as plain data. */
+/** The arguments for one call of the `authorize` hook, as plain data that can be sent to another process. */
 export type HookCall = Pick<AccessRequest, 'headers' | 'token'> & {
   readonly question: Question;
-  /** The JSON of the snapshot that the question is about; null for the actor's present state. */
+  /** The JSON of the snapshot to authorize, or null to use the actor's current state. */
   readonly snapshot: string | null;
 };
 
-/** The outcome of a `HookCall`, as plain data. `stack` describes an error of the hook. */
+/** The result of the `authorize` hook as plain data: a grant, a denial, or the `stack` of an error that it threw. */
 export type HookResult =
   | Grant
   | { readonly deny: string; readonly status: 401 | 403 }
   | { readonly stack: string };
 
-/** What a hook gets besides its `HookCall`. */
+/** The non-serializable inputs of the `authorize` hook: the HTTP request, and a way to read actors. */
 type HookHost = Pick<AccessRequest, 'request'> & {
-  /** Returns the JSON of an actor's present snapshot, or null if it does not exist. */
+  /** Returns the JSON of an actor's current snapshot, or null if the actor does not exist. */
   read(type: string, id: string): Promise<string | null>;
 };
 
 /**
  * Calls the `authorize` hook for one client's request.
- * @param snapshot see `HookCall`
+ * @param snapshot the JSON of the snapshot to authorize. Default: the actor's current state
  * @throws HttpError 401 or 403 if the hook denies the request, and 500 if the hook itself fails
  */
 export type Ask = (question: Question, snapshot?: string | null) => Promise<Grant>;
@@ -192,10 +192,13 @@ export type Ask = (question: Question, snapshot?: string | null) => Promise<Gran
 /** Actions whose responses cannot be redacted. For these, a `Limited` result from the hook counts as a denial. */
 const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
-/** An `authorize` hook in this process or in another one. @throws HttpError if `host.read` throws one */
+/**
+ * Runs the user's `authorize` hook, either in this process or in an executor process.
+ * @throws HttpError if reading the actor with `host.read` fails
+ */
 export type Hook = (call: HookCall, host: HookHost) => Promise<HookResult>;
 
-/** @param codec decodes events and inputs for the hook */
+/** Wraps the user's `authorize` function for running in this process. `codec` decodes events and inputs for it. */
 export function createHook(authorize: Authorize, codec: Codec): Hook {
   return (call, host) => runHook(authorize, codec, call, host);
 }
@@ -211,8 +214,8 @@ export function bindHook(hook: Hook, token: HookCall['token'], host: HookHost): 
 }
 
 /**
- * Runs the hook, and the `context` function that it returns. No other function runs code of the hook.
- * @throws HttpError if `host.read` throws one
+ * Runs the user's `authorize` hook, and the `context` function in its result, if there is one.
+ * @throws HttpError if reading the actor with `host.read` fails
  */
 async function runHook(
   hook: Authorize,
@@ -273,7 +276,7 @@ function denied(text: string, status: 401 | 403): HttpError {
   return new HttpError(401, ERROR.abort, text, { 'www-authenticate': 'Bearer' });
 }
 
-/** Builds the 500 error for a hook that has failed. The log gets `stack`, and the client does not. */
+/** Builds the 500 error for an `authorize` hook that has thrown. `stack` is logged, but not sent to the client. */
 function hookFailed(stack: string): HttpError {
   const text = 'the authorize hook has failed; the log of the node has the details';
   return Object.assign(new HttpError(500, ERROR.temporarilyUnavailable, text), {

@@ -38,7 +38,7 @@ const HEADER = /^[\t -~\x80-\xff]*$/;
 const NO_QUERY = Object.freeze({});
 
 export type BatchPorts = {
-  /** @throws HttpError 429 when the node is overloaded, or the client exceeds its rate limit */
+  /** Checks the load and rate limits for one call. Throws an `HttpError` 429 if either is exceeded. */
   admit(request: FastifyRequest): void;
   answered(method: string, route: string, status: number, seconds: number): void;
 };

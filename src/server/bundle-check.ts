@@ -1,6 +1,6 @@
 /**
- * `dist/node.js` imports this file first (scripts/build.mjs). A node needs files beside its code: the executor, the
- * watchdog, the console and the addon of LMDB. In a bundle, a dependency would fail first, and not say what to do.
+ * Fails with a clear error if `actorum/node` has been bundled. A node needs separate files, such as the executor and
+ * the LMDB addon. `dist/node.js` imports this check first, before a dependency can fail with an obscure error.
  */
 if (!import.meta.url?.includes('/bundle-check.js'))
   throw new Error(

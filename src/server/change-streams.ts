@@ -71,7 +71,7 @@ type Options = {
 /** How long a browser waits before it reconnects. */
 const RECONNECT_MS = 1000;
 
-/** Writes changes as server-sent events. `cursorOf` returns the id of an event. */
+/** Adapts an HTTP response to write changes as server-sent events. `cursorOf` converts a log index to an event id. */
 export function asEvents(response: EventSink, cursorOf: (index: number) => string = String): ChangeSink {
   let hasBegun = false;
   const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
@@ -147,7 +147,7 @@ export class ChangeStreams {
     return index >= this.#history.floor || this.#past(watched, index) !== null;
   }
 
-  /** Returns the changes of one key after `index`, as far as the buffer has them. */
+  /** Yields the changes to `key` after `index` that are still in the in-memory buffer. */
   *recent(key: string, index: number): Generator<RecordedChange, void> {
     for (const change of this.#history.after(index)) if (change.key === key) yield change;
   }

@@ -4,43 +4,44 @@ import { LRUCache } from 'lru-cache';
 import type { Cursor } from './headers.ts';
 
 /**
- * Tells whether a client has really seen an index of an actor. Indexes are easy to guess, so under an `authorize` hook
- * a node needs one of two proofs before it resumes a stream. See docs/decisions/0057-authorization.md.
+ * Checks whether a client has really seen an actor at a given log index. Resuming a stream reveals all later steps, and
+ * indexes are easy to guess. So if an `authorize` hook applies, the client needs one of two proofs
+ * (docs/decisions/0057-authorization.md):
  *
- * - A cursor is an index with a signature, and is valid at every node.
- * - A plain index counts at the node that has shown it to a request with the same credentials.
+ * - A cursor, which is a signed index. Every node accepts it.
+ * - A plain index, at a node that has shown the actor at that index to a request with the same credentials.
  */
 
-/** The cursors of one client for one actor. */
+/** Issues and verifies cursors (signed log indexes) for one client and one actor. */
 export type ActorCursors = {
   /**
-   * Notes that the client sees the actor as it is at `index`, and returns the cursor.
-   * @param written the index of the actor's latest step, if that is lower
+   * Records that the client has seen the actor at `index`, and returns the signed cursor for that index.
+   * @param written the index of the actor's latest step, which may be lower than `index`
    */
   issue(index: number, written?: number): string;
   hasSeen(cursor: Cursor): boolean;
 };
 
-/** A node remembers this many pairs of a client and an actor. */
+/** The maximum number of (client, actor) pairs for which a node remembers the first index that it has shown. */
 const MAX_REMEMBERED = 20_000;
-/** The signature follows the index as decimal places, after so many zeros that `Number(cursor)` is still the index. */
+/** A cursor is `INDEX.`, these zeros, and the signature. The zeros make `Number(cursor)` round to the index. */
 const ZEROS = '0'.repeat(17);
-/** Headers that say nothing about the sender, and differ between its requests. All others may be credentials. */
+/** Matches the headers that vary between a client's requests. All other headers are used to identify the client. */
 const PER_REQUEST =
   /^(?:(?:accept|actorum|content|idempotency|if|sec|x-b3)(?:-.*)?|.*(?:trace|request|correlation)-?(?:id|parent|state)|baggage|cache-control|connection|expect|keep-alive|last-event-id|origin|pragma|priority|referer|te|transfer-encoding)$/;
 
 export class Cursors {
   readonly #getSecret: () => string;
   #key: { readonly secret: string; readonly bytes: Promise<Buffer> } | null = null;
-  /** The lowest index of an actor that this node has shown to a client, by a hash of both. */
+  /** The lowest index at which this node has shown an actor to a client, keyed by a hash of client and actor. */
   readonly #firstSeen = new LRUCache<string, number>({ max: MAX_REMEMBERED });
 
-  /** @param getSecret see `ActorService.secret` */
+  /** @param getSecret returns the cluster's secret, from which the signing key is derived */
   constructor(getSecret: () => string) {
     this.#getSecret = getSecret;
   }
 
-  /** @param name the actor, as `type/id` */
+  /** Returns the cursor functions for the client that sent `request`, and for the actor `name` (`type/id`). */
   async open(request: IncomingMessage, name: string): Promise<ActorCursors> {
     const key = await this.#deriveKey();
     const reader = hashReader(request, name);
@@ -58,7 +59,7 @@ export class Cursors {
     };
   }
 
-  /** The secret of a Raft cluster is short, so scrypt makes each guess of it expensive. */
+  /** Derives the signing key from the cluster's secret. That secret is short on Raft, so scrypt slows down guessing. */
   #deriveKey(): Promise<Buffer> {
     const secret = this.#getSecret();
     if (secret !== this.#key?.secret) {

@@ -10,24 +10,20 @@ import type { Cursor } from './headers.ts';
 import { failure } from './route-helpers.ts';
 
 /**
- * Decides what a client sees of an actor. Every snapshot leaves a node through this file, and its age decides the
- * permission, whatever the route is:
+ * This file decides what a client may see of an actor. Every snapshot passes through it before it leaves the node. The
+ * `authorize` action that a client needs depends on the age of the data, and not on the route:
  *
- * | data                                                        | needs     |
- * | ----------------------------------------------------------- | --------- |
- * | the present snapshot, also in the answer to a change        | `read`    |
- * | its indexed fields, and whether they match a lookup         | `read`    |
- * | a step after an index that the client has seen              | `read`    |
- * | any other step, and what it has emitted                     | `history` |
- * | any other step of a deleted actor with the same id          | never     |
- * | any step of a deleted actor, once it has a successor        | never     |
+ * - `read`: the current snapshot (also in the response to a write), its indexed fields, and whether they match a filter.
+ * - `read`: the steps after an index that the client has already seen.
+ * - `history`: any other step, and the events that it has emitted.
+ * - Never shown: other steps of a deleted actor, and all of its steps once a new actor has the same id.
  */
 
 export type Caller = {
   readonly actors: ActorService;
   /** Calls the `authorize` hook; null if no hook applies to this caller. */
   readonly ask: Ask | null;
-  /** Returns the caller's cursors for the actor `type/id`; null if no hook applies. */
+  /** Returns the functions that sign and verify this caller's stream cursors for an actor; null if no hook applies. */
   readonly openCursors: ((name: string) => Promise<ActorCursors>) | null;
   /** Whether the caller accepts `RICH_JSON`, which preserves dates, maps and similar values. */
   readonly isRich: boolean;
@@ -35,12 +31,12 @@ export type Caller = {
   readonly headers: IncomingHttpHeaders | null;
 };
 
-/** A snapshot on its way to a client. See `formatSnapshot` for the fields. */
+/** An actor's snapshot as JSON, before it is redacted for a client. `formatSnapshot` describes the fields. */
 export type Outgoing = { readonly text: string; readonly view?: string; readonly hasTakes?: boolean };
 
-/** The permission of one client to see one actor's present snapshot (`read`), or its earlier steps (`history`). */
+/** One client's permission to see an actor's current snapshot (`read`) or its earlier steps (`history`). */
 export class Permission {
-  /** True if the hook has allowed all snapshots without a limit. Otherwise it is asked about each one. */
+  /** True if the client may see every snapshot in full. Otherwise the `authorize` hook is called for each snapshot. */
   isUnconditional: boolean;
   readonly caller: Caller;
   readonly type: ActorType;
@@ -56,7 +52,7 @@ export class Permission {
   }
 
   /**
-   * Asks the hook about the actor as it is now.
+   * Calls the `authorize` hook for the actor's current state.
    * @throws HttpError 401 or 403 if the hook denies the action
    */
   async check(): Promise<this> {
@@ -66,7 +62,7 @@ export class Permission {
   }
 
   /**
-   * Returns the JSON that the client gets for a snapshot. The result is no promise if the hook need not be asked.
+   * Returns a snapshot's JSON, redacted for the client. It is synchronous unless the `authorize` hook must be called.
    * @throws HttpError 401 or 403 if the hook denies this snapshot
    */
   show(snapshot: Outgoing): string | Promise<string> {
@@ -74,7 +70,7 @@ export class Permission {
     return this.findLimit(snapshot).then((limit) => this.format(snapshot, limit));
   }
 
-  /** @throws HttpError 401 or 403 if the hook denies this snapshot */
+  /** Returns how this snapshot must be redacted, or null for not at all. Throws 401 or 403 if it is denied. */
   async findLimit({ text, view }: Outgoing): Promise<Limit | null> {
     return this.isUnconditional ? null : (await this.#ask(view ?? text)).limit;
   }
@@ -84,7 +80,7 @@ export class Permission {
     return formatSnapshot({ machine, limit }, text, view, hasTakes);
   }
 
-  /** Returns the client's cursors for this actor, or null if it needs none. Call this after the store has answered. */
+  /** Returns the cursor functions for this client and actor, or null if no hook applies. Call only after a read. */
   async openCursors(): Promise<ActorCursors | null> {
     return (await this.caller.openCursors?.(nameOf(this.type.name, this.id))) ?? null;
   }
@@ -95,7 +91,7 @@ export class Permission {
   }
 }
 
-/** Resolves to null if the hook denies what `allowed` waits for. */
+/** Awaits `allowed`, and returns null instead of throwing if it fails with an access denial (401 or 403). */
 export async function unlessDenied<T>(allowed: T | Promise<T>): Promise<T | null> {
   try {
     return await allowed;
@@ -105,7 +101,7 @@ export async function unlessDenied<T>(allowed: T | Promise<T>): Promise<T | null
   }
 }
 
-/** Returns what a client sees of an actor in a list, or null if it may not see the actor. */
+/** Redacts an actor in a list for the client. Returns null if the client may not read the actor. */
 export async function showListed(
   { ask }: Caller,
   type: string,
@@ -116,19 +112,19 @@ export async function showListed(
   if (grant === null) return null;
   const { limit } = grant;
   if (limit === null) return found;
-  // A stored row cannot be redacted.
+  // Hide the actor if its raw row was requested, because a row cannot be redacted.
   if (row !== null) return null;
   const fields = Object.entries(actor.fields).filter(([name]) => limit.fields.includes(name));
   return { ...found, actor: { ...actor, fields: Object.fromEntries(fields) } };
 }
 
-/** What a client without `read` sees in the answer to its own change: the state value, the status and the index. */
+/** The redaction for a client that may write an actor but not read it. It sees the state value, status and index. */
 const OUTCOME_ONLY: Limit = { context: '{"context":null}', show: [], fields: [] };
 
 /**
- * Returns the answer to a change that has been applied, and the cursor of its snapshot. The change must not look like a
- * failure, so a hook that fails here counts as a denial. The next read reports that failure.
- * @param step `isPresent` says that `view` is not the result of this change, but the actor's present state
+ * Returns the response body and the stream cursor for a successful write. The write must not look failed, so if the
+ * `authorize` hook throws or denies `read`, the response is only redacted.
+ * @param step `isPresent` means that `view` is the actor's current state, and not the result of this write
  */
 export async function showOutcome(
   read: Permission,
@@ -152,7 +148,7 @@ export async function showOutcome(
   }
 }
 
-/** Returns the error for a change that has failed. The text of a 409 may quote the actor's code, so it needs `read`. */
+/** Redacts the error of a rejected write. A 409 message may reveal the actor's data, so it requires `read` access. */
 export async function showRefusal(read: Permission, error: HttpError): Promise<HttpError> {
   const { ask } = read.caller;
   if (ask === null || error.status !== 409) return error;
@@ -162,18 +158,18 @@ export async function showRefusal(read: Permission, error: HttpError): Promise<H
   return new HttpError(409, error.code, text, error.headers, error.details);
 }
 
-/** The steps at the start of a stream that the permission `read` does not cover. */
+/** The old steps at the start of a stream, which the client may not see with only the `read` permission. */
 type Unseen = {
-  /** Steps below this index belong to a deleted actor. */
+  /** Steps below this index are never sent, because they belong to a deleted actor with the same id. */
   readonly first: number;
-  /** Steps above this index need only `read`. It is the latest step or deletion, or 0 if the client resumes. */
+  /** The index of the actor's latest step or deletion. Later steps need only `read`. It is 0 for a resuming client. */
   readonly last: number;
-  /** That step without what it has emitted; null if the actor did not exist. */
+  /** The snapshot at `last` without its emitted events, which `read` allows. Null if the actor did not exist. */
   readonly present: string | null;
   readonly history: Permission | null;
 };
 
-/** Decides what a client sees of each step in a stream of one actor. */
+/** Decides which steps a client may see in the watch stream of one actor, and redacts them. */
 export class StreamDisclosure {
   readonly #read: Permission;
   readonly #cursors: ActorCursors | null;
@@ -186,27 +182,27 @@ export class StreamDisclosure {
   }
 
   /**
-   * Prepares the stream of the steps after `since`, or of the future ones.
-   * @throws HttpError 410 if the store no longer has these steps
+   * Prepares a stream of the steps after `since`, or of all future steps if `since` is null.
+   * @throws HttpError 410 if the store no longer has those steps
    */
   static async open(read: Permission, since: Cursor | null): Promise<[PreparedStream, StreamDisclosure]> {
     const stream = await read.caller.actors.watch(read.type.name, read.id, since?.index ?? null);
     const cursors = await read.openCursors();
-    // Without a hook, each client may read everything. Only the index 0 then shows that it is no returning reader.
+    // Without an `authorize` hook there are no signed cursors, so assume that a client has seen any index above 0.
     const hasSeen = since === null || (cursors?.hasSeen(since) ?? since.index > 0);
     const unseen = await (hasSeen ? findPredecessor(read, since) : findUnseen(read, stream.index));
     return [stream, new StreamDisclosure(read, cursors, unseen)];
   }
 
   /**
-   * Returns the JSON that the client gets for a step, or null to leave the step out. If the hook must be asked, returns
-   * a function that does so.
+   * Returns a step's JSON, redacted for the client, or null to skip the step. If the `authorize` hook must be called
+   * first, returns an async function that produces this result.
    */
   decide(index: number, text: string): string | null | (() => Promise<string | null>) {
     const [read, unseen] = [this.#read, this.#unseen];
     if (unseen !== null && index < unseen.first) return null;
     if (isDeletion(text)) {
-      // The hook has allowed the actor that has ended here, and not its successor.
+      // The permission applied to the deleted actor. A new actor with the same id must be authorized again.
       read.isUnconditional = read.caller.ask === null;
       return read.format({ text }, null);
     }
@@ -224,9 +220,9 @@ export class StreamDisclosure {
     };
   }
 
-  /** Returns the text with which the client can resume after `index`. */
+  /** Returns the cursor from which the client can resume the stream after `index`. */
   cursorOf(index: number): string {
-    // A cursor grants `read` on all later steps. So a step that has needed `history` gets none.
+    // Do not sign the index of an old step: its cursor would give access to later steps without `history` permission.
     const isPast = this.#unseen !== null && index < this.#unseen.last;
     return this.#cursors === null || isPast ? String(index) : this.#cursors.issue(index);
   }
@@ -235,7 +231,7 @@ export class StreamDisclosure {
     return this.#read.isUnconditional ? this.#read.format({ text }, null) : () => this.#showCurrent(text);
   }
 
-  /** @throws HttpError 401 or 403 if the hook denies this snapshot, and the present one as well */
+  /** Redacts a step, or returns null if it is denied. Throws 401 or 403 if the actor's current state is denied too. */
   async #showCurrent(text: string): Promise<string | null> {
     const shown = await unlessDenied(this.#read.show({ text }));
     if (shown === null) await this.#read.check();
@@ -243,12 +239,12 @@ export class StreamDisclosure {
   }
 }
 
-/** Whether the JSON of a step is that of a deletion. */
+/** Reports whether a step's JSON describes the deletion of the actor. */
 export function isDeletion(text: string): boolean {
   return text.startsWith('"value":null', text.indexOf(',') + 1);
 }
 
-/** The hook has judged the present actor. So a client that resumes gets no steps of one that has had its id before. */
+/** For a resuming client, finds the steps to hide because they belong to a deleted actor with the same id. */
 async function findPredecessor(
   { caller, type, id }: Permission,
   since: Cursor | null,
@@ -267,13 +263,13 @@ async function findUnseen({ caller, type, id }: Permission, after: number): Prom
   const { outcome } = await caller.actors.read(type.name, id, null);
   if (outcome.type !== 'look_ok') throw failure(outcome);
   const { view, written = 0 } = outcome;
-  // This comes after the read, so it cannot miss a deletion before the actor that the read has found.
+  // Look for a deletion after the read, so that a deletion just before the read cannot be missed.
   const deleted = await findDeletion();
   if (view === null || deleted > written)
     return caller.ask === null ? null : { first: deleted, last: deleted, present: null, history: null };
   const history = new Permission(caller, 'history', type, id);
   return {
-    // The deletion itself shows nothing, and a client that returns must learn of it.
+    // Send the deletion itself to a returning client: it reveals no data, and the client must learn of it.
     first: after === 0 ? deleted + 1 : deleted,
     last: written,
     present: answerText(written, view, 'emitted', '[]'),

@@ -17,12 +17,13 @@ import type { HttpServer } from './http.ts';
 import { loadPolyfills } from './load-machines.ts';
 import { createFetch } from './web-fetch.ts';
 
-/** The calls of a node inside the application's process. `startNode` and `startTestNode` share them. */
+/** The options for a direct call to an embedded node, such as `send`. Used by `startNode` and `startTestNode`. */
 
 export type CallOptions = {
   /**
-   * Makes retries safe. Calls with the same key for the same actor are applied only once, and return the same result. The
-   * actor remembers the key for a day, or for `meta.idempotencyRetention`. A refused call does not use the key up.
+   * Makes retries safe. Calls with the same key for the same actor are applied only once, and return the same result.
+   * The actor remembers the key for a day, or for `meta.idempotencyRetention`. After a rejection, the key can be
+   * reused.
    */
   readonly idempotencyKey?: string;
   /**
@@ -117,7 +118,8 @@ export type EmbeddedNode<A extends Machines = Machines> = {
    */
   handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
   /**
-   * Serves one request of the HTTP API, also a stream. The `authorize` hook decides it. The path must have no prefix.
+   * Serves the HTTP API, including streams, as a Fetch API handler. The `authorize` hook applies. The caller must strip
+   * any mount prefix from the path.
    *
    * @example
    * app.mount('/api', node.fetch); // Hono removes the prefix itself
@@ -127,7 +129,7 @@ export type EmbeddedNode<A extends Machines = Machines> = {
   stop(): Promise<void>;
 };
 
-/** @param getServer returns the node's present HTTP interface, which a test node replaces at each restart */
+/** Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a test node can replace its server. */
 export function bindCalls(
   getServer: () => Pick<HttpServer, 'actors' | 'handle'>,
 ): Omit<EmbeddedNode, 'id' | 'url' | 'stop'> {
@@ -148,7 +150,7 @@ export function bindCalls(
   };
 }
 
-/** @throws UsageError if a machine cannot be used */
+/** Builds the registry of actor types from machine objects. Throws `UsageError` if a machine is invalid. */
 export async function buildActorTypes(machines: Machines): Promise<ActorTypes> {
   await loadPolyfills(process.argv[1] ?? 'index.js');
   return new ActorTypes(
@@ -156,7 +158,7 @@ export async function buildActorTypes(machines: Machines): Promise<ActorTypes> {
   );
 }
 
-/** Adds the hint of a `UsageError` to its message, because no command line prints it here. */
+/** Runs `run`, and appends the hint of any `UsageError` to its message, since only the CLI prints hints by itself. */
 export async function explainUsageErrors<T>(run: () => Promise<T>): Promise<T> {
   try {
     return await run();
@@ -166,8 +168,8 @@ export async function explainUsageErrors<T>(run: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Runs a call that the `authorize` hook does not decide.
- * @throws ActorCallFailed
+ * Runs a call from the application's own code, which bypasses the `authorize` hook.
+ * @throws ActorCallFailed in place of any `HttpError`
  */
 export async function callAsApplication<T>(
   actors: ActorService,

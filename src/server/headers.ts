@@ -88,10 +88,10 @@ export function parseIndex(text: unknown, name: string): number | null {
   );
 }
 
-/** The position after which a stream begins. `signature` is empty for a plain index; see cursors.ts. */
+/** The log index after which a stream starts. `signature` proves that the client has seen it, and may be empty. */
 export type Cursor = { readonly index: number; readonly signature: string };
 
-/** Parses an index, or a cursor that a node has issued; null if it is absent. */
+/** Parses a stream position: a plain log index, or a signed cursor from an earlier response. Null if it is absent. */
 export function parseCursor(text: unknown, name: string): Cursor | null {
   const [, digits = text, signature = ''] = /^(\d+)\.(0{17}\d{1,20})$/.exec(String(text)) ?? [];
   const index = parseIndex(digits, name);
@@ -129,7 +129,7 @@ export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = n
   return { clientId: name.slice(0, cut), number: Number(digits), ackedBelow };
 }
 
-/** The length that an idempotency key had before `escapeKey`. */
+/** Returns the length of an idempotency key, counting each `%XXXX` escape as one character. */
 function countCharacters(name: string): number {
   return name.length <= IDEMPOTENCY_KEY_LIMIT ? name.length : name.replace(/%[\da-f]{4}/g, '%').length;
 }

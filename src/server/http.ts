@@ -30,7 +30,7 @@ import { addResource, type Backend, type OpenBackend, type RouteContext } from '
 export type HttpOptions = {
   readonly backend: OpenBackend;
   readonly host: string;
-  /** The port to listen on; 0 picks any free port. With null, only `handle` reaches the server. */
+  /** The port to listen on; 0 picks any free port. With null, the server does not listen, and serves only `handle`. */
   readonly port: number | null;
   readonly log: Logger;
   /** The certificate and private key in PEM format; null for plain HTTP. */
@@ -89,7 +89,7 @@ const LIMITS: Limits = {
 };
 
 export type HttpServer = {
-  /** `http://HOST:PORT`; empty without a port. */
+  /** The server's base URL, such as `http://HOST:PORT`. Empty if it does not listen on a port. */
   readonly url: string;
   readonly actors: ActorService;
   /** Handles a request received by another HTTP server. The caller must strip any mount prefix from the URL first. */

@@ -36,8 +36,8 @@ export type { EmbeddedNode, NodeOptions };
  */
 
 /**
- * Starts a node, and resolves when it can serve requests. With the path of a module as `actors`, name the types of its
- * machines yourself: `startNode<{ order: typeof order }>({ actors: 'order.ts' })`.
+ * Starts a node, and resolves when it can serve requests. If `actors` is a module path, TypeScript cannot infer the
+ * machines' types, so pass them: `startNode<{ order: typeof order }>({ actors: 'order.ts' })`.
  * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
  */
 export async function startNode<A extends Machines = Machines>(
@@ -49,7 +49,7 @@ export async function startNode<A extends Machines = Machines>(
   return (await explainUsageErrors(() => start(options as NodeOptions))) as never;
 }
 
-/** With fake timers, a node would wait for ever. */
+/** Throws if a test framework has faked the timers, because a node would then hang. */
 function refuseFakeTimers(): void {
   if (hasRealTimers()) return;
   throw new Error(

@@ -5,14 +5,14 @@ import { isSchema } from '../actors/schemas.ts';
 
 type Schema = { readonly [keyword: string]: unknown };
 
-/** The schemas of one actor type, as JSON Schemas. It has one for all events, or one for each event type. */
+/** An actor type's schemas as JSON Schema. Events have either one shared schema (`event`) or one per event type. */
 export type JsonSchemas = {
   readonly input?: Schema | undefined;
   readonly event?: Schema;
   readonly eventsByType?: readonly (readonly [type: string, schema: Schema])[];
 };
 
-/** Converts the schemas of all actor types. This runs the user's schema library. */
+/** Converts the schemas of all actor types to JSON Schema. This runs user code, so call it only in the executor. */
 export function describeSchemas(types: ActorTypes): ReadonlyMap<string, JsonSchemas> {
   const described = new Map<string, JsonSchemas>();
   for (const { name, schemas } of types.all) {

@@ -62,8 +62,9 @@ export async function loadWatching(file: string): Promise<Exports> {
 }
 
 /**
- * Loads the Temporal polyfills that the application has installed, so that their values need no entry in `meta.classes`.
- * @param file a module of the application, for a polyfill that Actorum's own folder does not reach
+ * Loads the Temporal polyfills that the application has installed, so that their values need no entry in
+ * `meta.classes`.
+ * @param file a module of the application. A polyfill is resolved from there if Actorum cannot import it directly
  */
 export async function loadPolyfills(file: string): Promise<void> {
   for (const name of POLYFILLS) {

@@ -143,7 +143,7 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
   );
 }
 
-/** Registers what `GET /status` shows about this node. */
+/** Registers the metrics for this node's replication lag, catch-up progress and disk space. */
 function addHealthMetrics(registry: Registry, node: ServedNode): void {
   const { gauge } = createMetricHelpers(registry);
   const own = () => node.health().members.find(({ id }) => id === node.id);

@@ -17,7 +17,7 @@ const READY_MS = 1000;
 
 export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void {
   const { closing } = routes;
-  /** @throws HttpError 503 if the node has failed */
+  /** Returns the node's role, leader and term. Throws an `HttpError` 503 if the node has failed. */
   const checkHealth = () => {
     const { failure, role, leader, term } = node.status();
     if (failure !== null) throw unavailable(failure);
@@ -37,7 +37,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         const { problem } = routes.actors.executor;
         if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
-        // Load balancers do not wait long for a readiness probe.
+        // Give up after `READY_MS`, because load balancers do not wait long for a readiness probe.
         const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);
         if (readiness === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
         if ('obstacle' in readiness) throw unavailable(readiness.obstacle);

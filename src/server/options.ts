@@ -43,8 +43,8 @@ export type NodeOptions = {
   /** Joins a running cluster. The value is the HTTP URL of any of its members. */
   readonly join?: string | undefined;
   /**
-   * With an empty data directory, the node founds no cluster by itself. It waits for its cluster, or for
-   * `actorum admin init`. So nodes that have lost their directories never start a second cluster.
+   * If true, a node with an empty data directory never bootstraps a cluster by itself. It waits for an existing
+   * cluster, or for `actorum admin init`. This keeps nodes that have lost their data from starting a second cluster.
    */
   readonly manualInit?: boolean | undefined;
   /**
@@ -68,9 +68,9 @@ export type NodeOptions = {
   /** The directory in which this node stores its data. Default: `actorum-data/<id>`. */
   readonly dataDir?: string | undefined;
   /**
-   * The actor types. Either the path or file URL of a module that exports the machines, or a list of such paths: they
-   * then run in an executor process. Or an object that maps each type to its machine, or to a list of its versions:
-   * they then run in this process. See "When a machine has a bug" in docs/actors.md.
+   * The machines to run. Pass one or more paths or file URLs of modules that export them, to run them in a separate
+   * executor process. Or pass an object that maps each actor type to its machine (or a list of versions), to run them
+   * in this process. See "When a machine has a bug" in docs/actors.md.
    */
   readonly actors?: Machines | ModulePath | readonly ModulePath[] | undefined;
   /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */
@@ -117,12 +117,12 @@ export type NodeOptions = {
   /** The maximum time that an actor may take to process one event. A longer step fails. Default: 1,000 ms. */
   readonly stepTimeoutMs?: number | undefined;
   /**
-   * The maximum time for which one actor's code may hold the thread of the executor process, for example in a promise.
-   * Then the actor is suspended, and the process restarts. With machine objects, it limits only code before the first
-   * `await`. Default: 5,000 ms.
+   * The maximum time that one actor's code, such as an invoked promise, may block the executor process. After that, the
+   * actor is suspended and the process restarts. If `actors` is an object of machines, the limit applies only to code
+   * before the first `await`. Default: 5,000 ms.
    */
   readonly executorTimeoutMs?: number | undefined;
-  /** The maximum time for which a planned stop waits for running promises. Default: 10,000 ms. */
+  /** The maximum time that a graceful shutdown waits for running promises. Default: 10,000 ms. */
   readonly stopTimeoutMs?: number | undefined;
   /** The maximum number of invoked promises that this node runs concurrently. Further ones wait. Default: 1,024. */
   readonly maxPromises?: number | undefined;
@@ -153,7 +153,7 @@ export const DEFAULTS = {
   tombstoneGraceMs: 3_600_000,
 } as const;
 
-/** A follower that catches up may be silent for so long before it has to start again. */
+/** How long a follower may be silent while it catches up, before the leader makes it start over. */
 const CATCH_UP_GRACE_MS = 10_000;
 
 const YEAR_MS = 365 * 24 * 60 * 60 * 1000;
@@ -344,7 +344,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
       checkpointBytes: 6 * 1024 * 1024,
-      // The log that is written during the transfer of a snapshot stays in the leader's memory.
+      // Caps the log that the leader keeps in memory for a follower while that follower receives a snapshot.
       retainedBytes: Math.floor(getHeapStatistics().heap_size_limit / 4),
       graceChecks: Math.ceil(CATCH_UP_GRACE_MS / electionTimeoutMs),
       electionTimeoutMs,
@@ -471,7 +471,7 @@ function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOp
   );
 }
 
-/** Bun and Deno lack the parts of `node:inspector` and `node:async_hooks` that keep user code under control. */
+/** Rejects Bun and Deno. They lack parts of `node:inspector` and `node:async_hooks` needed to supervise user code. */
 function checkRuntime(): void {
   const runtime = ['bun', 'deno'].find((name) => name in process.versions);
   if (runtime === undefined) return;
@@ -481,7 +481,7 @@ function checkRuntime(): void {
   );
 }
 
-/** Validates and returns the two deadlines of user code. The default of each leaves room for the other. */
+/** Returns the step timeout and the executor timeout. The first must be lower, so each default adapts to the other. */
 function checkTimeouts(given: Fields, formatOption: FormatOption) {
   const stepTimeoutMs =
     given.stepTimeoutMs ??
@@ -521,7 +521,7 @@ function isRecord(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** @param hostAndPort an address such as `127.0.0.1:7070` */
+/** Reports whether an address, such as `127.0.0.1:7070`, has a loopback host. */
 function isLoopback(hostAndPort: string): boolean {
   const host = readHostAndPort(hostAndPort)?.host ?? '';
   return host === 'localhost' || host === '::1' || /^127\./.test(host);

@@ -30,12 +30,12 @@ import { logNotice, openInterface, type Serving, type UserCode } from './running
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;
 const READY_POLL_MS = 10;
-/** How often a worker that has started before its database tries it, and how often it repeats its warning. */
+/** While the database is unreachable at start-up: the interval between connection attempts, and between warnings. */
 const AWAY = { retryMs: 250, warnMs: 30_000 } as const;
 
 /**
- * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`). If the database cannot be
- * reached, the worker serves HTTP, and is unready until the database answers.
+ * Starts a worker: a node that stores its actors in PostgreSQL (`actorum serve --store`). If the database is
+ * unreachable, the worker still starts its HTTP server, but reports that it is not ready.
  * @throws UsageError if the database or an address cannot be used
  */
 export async function serveOnPostgres(
@@ -144,7 +144,7 @@ export async function serveOnPostgres(
   }
 }
 
-/** Prepares the database, and listens for other workers. Returns the address at which they reach this one. */
+/** Sets up the database schema, and listens for other workers. Returns the address that they should connect to. */
 async function connectWorker(
   options: ServeOptions,
   process: string,
@@ -165,8 +165,8 @@ async function connectWorker(
 }
 
 /**
- * Repeats `connect` while the database is away. Returns its result, or null if the worker stops before. Any other
- * problem, such as a wrong password, makes the worker fail.
+ * Retries `connect` while the database is unreachable. Returns its result, or null if the worker stops first. Any other
+ * error, such as a wrong password, makes the worker fail.
  */
 async function awaitDatabase(
   first: DatabaseAway,

@@ -114,7 +114,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
     async findDeletion(type, id, after) {
       const name = nameOf(type, id);
       await reach(null);
-      // The stored history reaches back only if no deletion lies between. Otherwise a stream reads from the buffer.
+      // If the stored history goes back to `after`, there was no deletion since. Otherwise search the recent changes.
       if (actors.past(name, after) !== null) return 0;
       return [...streams.recent(name, after)].findLast(({ value }) => isDeletion(value ?? ''))?.index ?? 0;
     },

@@ -17,7 +17,7 @@ export class RequestLog {
     this.#nowMs = nowMs;
   }
 
-  /** @param reason the error message, or a note that the request was slow */
+  /** Logs one request, subject to the rate limit. `reason` is the error message, or says that the request was slow. */
   add(request: FastifyRequest, reply: FastifyReply, status: number, reason: string): void {
     const second = Math.floor(this.#nowMs() / 1000);
     if (second !== this.#second) {

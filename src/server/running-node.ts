@@ -13,7 +13,7 @@ import type { OpenBackend } from './route-context.ts';
 
 /** Start-up code and types shared by the Raft, PostgreSQL and conflict stores. */
 
-/** The user's machines and hook, and what runs them. `executor/user-code.ts` creates it. */
+/** The user's machines and `authorize` hook, and the executor that runs them. */
 export type UserCode = {
   readonly types: ActorTypes;
   readonly executor: Executor;
@@ -60,7 +60,7 @@ export function openInterface(
   });
 }
 
-/** The kinds of notices that are no warnings. */
+/** The kinds of notices that are logged at the level `info`. All others are logged as warnings. */
 const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set([
   'log restored',
   'actor log',

@@ -32,7 +32,7 @@ const LISTENING_MS = 1000;
 
 /**
  * Starts a node on the store that the options select: Raft, PostgreSQL or the conflict store.
- * @param code the node closes it when it stops, or fails to start
+ * @param code the user's machines and their executor. The node closes it when it stops or fails to start
  * @returns null if the data directory is damaged or belongs to another node. The reason is logged
  * @throws UsageError if an address or the data directory cannot be used
  */
@@ -174,7 +174,7 @@ function joinInBackground(
   );
 }
 
-/** Logs what a node with an empty log waits for, unless it founds a cluster by itself. */
+/** Logs why a node with an empty log is waiting. Logs nothing if the node will bootstrap a cluster by itself. */
 function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly string[], log: Logger): void {
   if (voters.length === 0) {
     log.warn(
@@ -189,7 +189,7 @@ function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly str
   }
 }
 
-/** On a small file system, the checkpoints under way must fit into the reserve, and the retained log beside the data. */
+/** Lowers the checkpoint size and the retained log size on a small file system, so that they cannot fill the disk. */
 function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): ServeOptions['settings'] {
   if (space === null) return settings;
   const { totalBytes } = space.measure();
@@ -331,7 +331,7 @@ async function guardFounder(
     await sleep(LISTENING_MS);
 }
 
-/** The first members of the cluster, if the joining node is one of several and has lost its directory; otherwise none. */
+/** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
 function foundersWith(id: string, invitation: Invitation | null): readonly string[] {
   const founders = invitation?.founders ?? [];
   return founders.length > 1 && founders.includes(id) ? founders : [];

@@ -8,12 +8,12 @@ import {
 import { type Duplex, duplexPair, pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 
-/** These headers describe one connection, and not the message (RFC 9110, section 7.6.1). */
+/** Hop-by-hop headers, which apply to a single connection and must not be forwarded (RFC 9110, section 7.6.1). */
 const HOP_BY_HOP = ['connection', 'expect', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
 /**
- * Turns a request listener into a function from a web `Request` to a `Response`. Each request is real HTTP on a
- * connection in memory, so limits, streams and backpressure work as on a socket.
+ * Adapts a Node.js request listener to a Fetch API handler. Each request is sent as real HTTP over an in-memory
+ * connection, so limits, streams and backpressure work as they do on a socket.
  */
 export function createFetch(listener: RequestListener): (request: Request) => Promise<Response> {
   const server = createServer(listener);
@@ -31,7 +31,7 @@ export function createFetch(listener: RequestListener): (request: Request) => Pr
 
 function connectTo(server: Server): Duplex {
   const [near, far] = duplexPair();
-  // The end lets the client read the rest of the response first.
+  // When the server closes, end the client's side instead of destroying it, so the client can read the whole response.
   far.once('close', () => near.push(null));
   near.once('close', () => far.destroy());
   server.emit('connection', Object.assign(far, { setTimeout: () => far }));
@@ -41,7 +41,7 @@ function connectTo(server: Server): Duplex {
 function forward({ url, method, headers: given, body, signal }: Request, socket: Duplex) {
   const { host, pathname, search } = new URL(url);
   const headers: Record<string, string> = { host, ...Object.fromEntries(given) };
-  // A middleware may have replaced the body, and kept its length.
+  // Drop `content-length` too, because a middleware may have replaced the body without updating that header.
   for (const name of [...HOP_BY_HOP, 'content-length']) delete headers[name];
   if (body !== null) headers['transfer-encoding'] = 'chunked';
   return new Promise<IncomingMessage>((resolve, reject) => {
@@ -61,12 +61,12 @@ async function convertResponse(incoming: IncomingMessage, request: Request): Pro
   const hasBody = request.method !== 'HEAD' && status !== 204 && status !== 304;
   if (hasBody && incoming.headers['content-length'] === undefined)
     return new Response(streamBody(incoming, request), { status, headers });
-  // A response that the caller never reads must not stay open.
+  // Read the whole body now, so that the connection is released even if the caller never reads the response.
   const bytes = await buffer(incoming);
   return new Response(hasBody ? bytes : null, { status, headers });
 }
 
-/** @param request the stream keeps it, because the signal of a collected `Request` is never aborted */
+/** Wraps a response body in a web stream. It holds on to `request`, whose abort signal would not fire after GC. */
 function streamBody(incoming: IncomingMessage, request: Request): ReadableStream<Uint8Array> {
   const chunks = incoming[Symbol.asyncIterator]();
   return new ReadableStream({

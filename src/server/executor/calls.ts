@@ -5,20 +5,20 @@ import type { Executor, Returned } from '../../actors/executor/executor.ts';
 import type { ValidateCall, Validation } from '../../actors/executor/validation.ts';
 import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from '../authorization.ts';
 
-/** The user's code that the HTTP server needs: schemas and the `authorize` hook. It runs in the executor. */
+/** The calls through which the HTTP server runs user code in the executor: schemas and the `authorize` hook. */
 
-/** A copy of a request for a hook in another process. Calls with the same `id` share one object. */
+/** The fields of an HTTP request that the `authorize` hook gets in the executor. Equal `id`s share one object. */
 type RequestCopy = Pick<IncomingMessage, 'method' | 'url'> & {
   readonly id: number;
   readonly remoteAddress: string | undefined;
 };
 
-/** The hook has ended, or it waits for the present snapshot of its actor. Then `resumeHook` passes that. */
+/** The state of an `authorize` call in the executor: finished, or waiting for `resumeHook` to pass it a snapshot. */
 type HookProgress =
   | { readonly result: HookResult }
   | { readonly waitingId: number; readonly type: string; readonly id: string };
 
-/** So many request objects are kept for further calls of their requests. */
+/** The maximum number of request copies that the executor caches, so that calls for one request share an object. */
 const MAX_REQUESTS = 1000;
 
 export function createServerCalls(types: ActorTypes) {
@@ -32,8 +32,8 @@ type ServerCalls = ReturnType<typeof createServerCalls> & { validate(call: Valid
 
 /**
  * Calls a function in the executor.
- * @returns its result, or why the user's code has failed
- * @throws HttpError 503 if the executor cannot answer now
+ * @returns the function's result, or the error message if the user's code has failed
+ * @throws HttpError 503 if the executor is unavailable
  */
 export async function callExecutor<Method extends keyof ServerCalls>(
   executor: Executor,
@@ -46,7 +46,7 @@ export async function callExecutor<Method extends keyof ServerCalls>(
   return returned;
 }
 
-/** The executor's side of `createRemoteHook`. */
+/** Creates the functions that run the `authorize` hook inside the executor. `createRemoteHook` calls them. */
 function createHookCalls(types: ActorTypes) {
   const hook = createHook(types.authorize as Authorize, types.codec);
   const requests = new Map<number, IncomingMessage>();
@@ -73,7 +73,7 @@ function createHookCalls(types: ActorTypes) {
           snapshot ??= new Promise((done) => {
             lastId += 1;
             waiting.set(lastId, (text) => {
-              // Without a snapshot, the node has failed the request already, and the hook need not go on.
+              // `undefined` means that the node failed to read the actor and ended the request, so abandon the hook.
               if (text === undefined) return Promise.resolve({ result: { stack: '' } });
               done(text);
               return ended;
@@ -101,7 +101,7 @@ function createHookCalls(types: ActorTypes) {
   };
 }
 
-/** Returns a hook that runs in an executor process. It gets a copy of the request, without a stream. */
+/** Returns a proxy for an `authorize` hook that runs in an executor process. The hook gets a request without a body. */
 export function createRemoteHook(executor: Executor): Hook {
   const ids = new WeakMap<IncomingMessage, number>();
   return async (call, { request, read }) => {

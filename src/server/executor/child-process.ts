@@ -19,23 +19,23 @@ import {
 
 export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
   onLoad(loaded: Extract<FromExecutor, { type: 'loaded' }>): void;
-  /** The modules cannot be used. `onEnd` follows. */
+  /** Called if the user's modules are invalid. The process then exits, and `onEnd` is called. */
   onRefusal(refusal: Extract<FromExecutor, { type: 'refused' }>): void;
   /** Called for each line that the user's code prints. */
   onOutput(text: string, stream: 'stdout' | 'stderr'): void;
 };
 
 const MAX_LINE_BYTES = 1024 * 1024;
-/** The node reads this many lines of output in one go. Then it rests for as long, and the executor must wait. */
+/** Throttles the executor's output: the node logs this many lines, and then stops reading for `restMs`. */
 const OUTPUT = { lines: 200, restMs: 10 } as const;
-/** A program that the executor has started in another process group can keep the sockets open. */
+/** How long to wait for the executor's sockets to close after its exit. A detached subprocess can keep them open. */
 const CLOSE_MS = 100;
 
-/** One executor process, as its node sees it. */
+/** The node's handle to one executor child process. It relays messages and output, and reports why it ended. */
 export class ExecutorProcess implements Link {
   readonly #child: ChildProcess;
   readonly #listener: ProcessListener;
-  /** What the process, or its watchdog, has said about its end. */
+  /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
   #ending: Ending | null = null;
   #running = IDLE;
   #allocating = IDLE;
@@ -48,7 +48,7 @@ export class ExecutorProcess implements Link {
       execArgv: inheritFlags(process.execArgv),
       serialization: 'advanced',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'pipe'],
-      // With its own process group, it does not get the terminal's Ctrl-C, and one signal ends all its programs.
+      // Use a separate process group: the executor then misses Ctrl-C, and one signal kills all its subprocesses.
       detached: process.platform !== 'win32',
     });
     this.#child.on('message', (message: FromExecutor) => this.#receive(message));
@@ -62,7 +62,7 @@ export class ExecutorProcess implements Link {
       this.#child.once('close', end);
       void sleep(CLOSE_MS).then(yieldToEventLoop).then(end);
     });
-    // The sockets are missing if the system has run out of file descriptors.
+    // `stdio` is missing if the spawn has failed because the system ran out of file descriptors.
     if (this.#child.stdio === undefined) return;
     this.#forwardOutput('stdout');
     this.#forwardOutput('stderr');
@@ -101,7 +101,7 @@ export class ExecutorProcess implements Link {
       if (pid !== undefined && !this.#hasEnded)
         process.kill(process.platform === 'win32' ? pid : -pid, 'SIGKILL');
     } catch {
-      // All its processes have ended already.
+      // The process group has already exited.
     }
   }
 
@@ -121,7 +121,7 @@ export class ExecutorProcess implements Link {
 
   #hearWatchdog(lines: readonly string[]): void {
     for (const { reason, stack, label } of parseLines<LastWords>(lines)) {
-      // Code that holds the thread outside of all callbacks belongs to no task.
+      // If the blocking code belongs to no task, blame the user's modules rather than an actor.
       const suspect = label === null ? null : (parseLabel(label) ?? 'module');
       this.#ending ??= { reason, stack, suspect, isCertain: true };
     }
@@ -160,7 +160,7 @@ export class ExecutorProcess implements Link {
     this.#listener.onEnd(this.#ending ?? this.#explainDeath(reason));
   }
 
-  /** Names the suspect of an end that had no warning. The system kills an idle process, too, when memory runs out. */
+  /** Guesses the cause of an unannounced exit: the task that was running or, if memory ran out, the top allocator. */
   #explainDeath(reason: string): Ending {
     const isLeak = this.#allocating !== IDLE && (this.#isOutOfMemory || this.#running === IDLE);
     return {
@@ -171,7 +171,7 @@ export class ExecutorProcess implements Link {
   }
 }
 
-/** Skips all lines but JSON objects, because the user's code can write to a wrong file descriptor. */
+/** Parses lines of JSON objects. Other lines are skipped, because user code can write to the same file descriptor. */
 function parseLines<T extends object>(lines: readonly string[]): readonly T[] {
   return lines.flatMap((line) => {
     try {
@@ -182,16 +182,16 @@ function parseLines<T extends object>(lines: readonly string[]): readonly T[] {
   });
 }
 
-/** @param warn called for each line that is too long, or is no text */
+/** Passes a stream's lines to `take`. `warn` is called for each line that is too long or is not text. */
 function readLines(stream: Readable, take: (lines: string[]) => void, warn = (_text: string) => {}): void {
   const splitter = createLineSplitter({ limitBytes: MAX_LINE_BYTES, warn });
   stream.on('data', (chunk) => take(splitter.push(chunk).map(({ text }) => text)));
   stream.on('end', () => take(splitter.end().map(({ text }) => text)));
-  // A write to a process that has ended fails. Its exit is reported anyway.
+  // Ignore errors from writing to a process that has exited. The `exit` event already reports that.
   stream.on('error', () => {});
 }
 
-/** Returns the flags of this process that suit the executor, too: all but those that choose a program or open a port. */
+/** Returns the Node.js flags to pass on to the executor: all except those for eval, debugging, watching and tests. */
 export function inheritFlags(flags: readonly string[]): string[] {
   const inherited: string[] = [];
   let isSkipping = false;

@@ -24,10 +24,10 @@ import {
 import { describeTypes } from './outline.ts';
 import { TaskTracker } from './task-tracker.ts';
 
-/** The executor process. It loads the user's modules, and runs what its node orders. `child-process.ts` starts it. */
+/** The entry point of the executor process, which loads the user's modules and runs the node's commands. */
 
 const LOOP_TURN_MS = 100;
-/** After `finish`, the time for abort handlers, and the time for the SIGTERM handlers of the user's modules. */
+/** The delay between the node's `finish` message and the exit. It is longer if the user has SIGTERM handlers. */
 const EXIT_MS = { withoutHandlers: 20, withHandlers: 700 } as const;
 
 const settings = JSON.parse(process.argv.splice(2)[0] as string) as ExecutorSettings;
@@ -37,11 +37,11 @@ const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(not
 const timers = new NamedTimers();
 const ignore = () => {};
 
-// Libraries take `process.send` for a sign that their own parent listens.
+// Hide `process.send`, or libraries would assume that their own parent process is listening, and use it.
 Reflect.deleteProperty(process, 'send');
-// Without its channel this process would get no more steps, while its watchdog still answers the node.
+// Stop user code from closing the IPC channel. The executor would get no more steps, yet still answer pings.
 process.disconnect = ignore;
-// A service manager may signal all processes of a node. The node ends this one when its promises have finished.
+// Ignore signals, which a service manager may send to all processes. The node stops the executor after draining it.
 process.on('SIGTERM', ignore).on('SIGINT', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
@@ -81,7 +81,7 @@ function serve(types: ActorTypes): void {
     const { stack } = new Error();
     const frames = stack?.replace(/^.*?at process\.exit [^\n]*/s, 'Exit');
     const reason = `it has called process.exit(${code})`;
-    // A handler of unhandled rejections runs outside of all callbacks, but in the async context of the promise.
+    // Fall back to `currentTask()`: in an unhandled-rejection handler, only the async context identifies the task.
     const suspect = parseLabel(tracker.label) ?? currentTask() ?? 'module';
     writeNote({ ending: { reason, stack: frames, suspect, isCertain: true } });
   });
@@ -97,7 +97,7 @@ function serve(types: ActorTypes): void {
   });
 }
 
-/** Stops the invocations, and lets the user's modules close what they have opened. */
+/** Shuts the executor down: stops the invocations, runs the user's SIGTERM handlers, and exits shortly after. */
 function finish(runner: Runner): void {
   const hasHandlers = process.listenerCount('SIGTERM') > 1;
   timers.set('exit', hasHandlers ? EXIT_MS.withHandlers : EXIT_MS.withoutHandlers, () => process.exit(0));
@@ -105,7 +105,7 @@ function finish(runner: Runner): void {
   process.emit('SIGTERM', 'SIGTERM');
 }
 
-/** Lists the files of all loaded modules outside of packages. Node lists its ES modules only for a debugger. */
+/** Lists the files of the user's loaded modules. It uses the inspector, as Node.js has no API that lists ES modules. */
 function listModules(): readonly string[] {
   const files = new Set(Object.keys(createRequire(import.meta.url).cache));
   const session = new Session();

@@ -3,21 +3,21 @@ import type { Command, Report } from '../../actors/executor/protocol.ts';
 import type { Outline } from './outline.ts';
 
 /**
- * The channels between a node and its executor process. Messages of `protocol.ts` use Node's IPC channel. Two further
- * sockets work while the main thread of the executor is held, or just before it dies.
+ * The channels between a node and its executor process. Commands and reports use Node's IPC channel. Two extra sockets
+ * keep working while the executor's main thread is blocked, or is about to crash.
  */
 
-/** The socket of the watchdog thread; see `watchdog.ts`. */
+/** The file descriptor of the socket on which the executor's watchdog thread answers the node's pings. */
 export const WATCHDOG_FD = 4;
-/** The socket to which the main thread writes each `Note` synchronously, as a line of JSON. */
+/** The file descriptor to which the executor writes each `Note` synchronously, so that notes survive a crash. */
 export const NOTES_FD = 5;
 
-/** The executor's only argument, as JSON. */
+/** The settings of the executor process. They are passed as JSON in its only command-line argument. */
 export type ExecutorSettings = {
   readonly files: readonly string[];
   readonly stepTimeoutMs: number;
   readonly timeoutMs: number;
-  /** Whether to write a note whenever another task runs. */
+  /** Whether to tell the node about every task switch, so that it can identify the task behind a sudden crash. */
   readonly reportsTasks: boolean;
   /** Whether to list the files of the loaded modules. */
   readonly listsModules: boolean;
@@ -25,24 +25,24 @@ export type ExecutorSettings = {
 
 export type ToExecutor =
   | { readonly type: 'commands'; readonly commands: readonly Command[] }
-  /** Opens Node's inspector, for a debugger. */
+  /** Asks the executor to open the Node.js inspector, so that a debugger can attach. */
   | { readonly type: 'inspect'; readonly host: string; readonly port: number }
   | { readonly type: 'finish' };
 
 export type FromExecutor =
   | { readonly type: 'loaded'; readonly outline: Outline; readonly modules: readonly string[] }
-  /** The modules cannot be used. These are the fields of a `UsageError`. */
+  /** Reports that the user's modules are invalid, with the message and hint of the `UsageError`. */
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }
   | { readonly type: 'reports'; readonly reports: readonly Report[] };
 
 export type Note =
-  /** The label of the code that runs from now on. */
+  /** The label of the task that the executor has just switched to. */
   | { readonly running: string }
   /** The label of the task that has allocated the most memory. */
   | { readonly allocating: string }
   | { readonly ending: Ending };
 
-/** The label while the event loop waits, or runs this package's own code. */
+/** The task label while no user code is running. */
 export const IDLE = '';
 /** The label of user code that belongs to no task, such as a timer that a module has set while loading. */
 export const MODULE = 'module';

@@ -12,8 +12,9 @@ import { isFields } from '../../protocol/values.ts';
 import { definitionOf } from '../../runtime/introspection/model.ts';
 
 /**
- * A node with an executor process never imports the user's modules. It gets an outline of the machines instead: their
- * states, transitions and settings as plain data. That is enough to route requests, to answer reads and to draw charts.
+ * The user's machines as plain data: their states, transitions and settings, without code. A node with an executor
+ * process never imports the user's modules. This outline is enough for it to route requests, answer reads and draw
+ * charts.
  */
 export type Outline = {
   readonly files: readonly string[];
@@ -22,11 +23,11 @@ export type Outline = {
   readonly types: readonly {
     /** The machine's config without its functions, as JSON. */
     readonly definition: string;
-    /** The same for each machine that it can invoke or spawn, directly or indirectly. */
+    /** The configs of all machines that this machine can invoke or spawn, directly or indirectly, as JSON. */
     readonly children: readonly string[];
-    /** The `meta` of each state that clients may see, as JSON, by the state's id. */
+    /** The client-visible `meta` of each state as JSON, keyed by state id. */
     readonly metas: ReadonlyMap<string, string>;
-    /** The named delays that are numbers. Charts show them. */
+    /** The machine's named delays that are constants rather than functions, for display in charts. */
     readonly delays: { readonly [name: string]: unknown };
     readonly hasSchemas: boolean;
     readonly settings: Omit<ActorType, 'machine' | 'exported' | 'chain' | 'schemas'>;
@@ -55,7 +56,7 @@ function describeMachine({ config }: AnyStateMachine): string {
   return plainText(definitionOf({ config: withoutData(config) as AnyStateMachine['config'] }));
 }
 
-/** Leaves out the fields of a state's config that hold the application's data. They can be large, or cyclic. */
+/** Removes `context`, `output`, `meta` and `input` from a state's config, because they can be large or cyclic. */
 function withoutData(config: object): object {
   const {
     context: _,
@@ -80,13 +81,13 @@ function describeMetas(machine: AnyStateMachine): ReadonlyMap<string, string> {
     try {
       metas.set(id, plainText(shown));
     } catch {
-      // A cyclic value cannot be shown to clients, but the machine can still use it.
+      // Omit a `meta` that cannot be serialized, such as a cyclic one. The machine can still use it in the executor.
     }
   }
   return metas;
 }
 
-/** Builds actor types whose machines have the structure of the user's, and none of their code. */
+/** Builds the node's actor types from an `Outline`. Their machines have states and transitions, but cannot run. */
 export function buildOutlinedTypes({ types, files, fingerprint }: Outline): ActorTypes {
   const named = types.map(({ definition, children, metas, delays, hasSchemas, settings }) => {
     const actors = Object.fromEntries(

@@ -7,26 +7,26 @@ import { formatLabel, IDLE, MODULE, type Note } from './messages.ts';
 const TASK = Symbol('task');
 type Resource = { [TASK]?: Task | undefined };
 
-/** Allocations count only while this share of the heap's limit is in use. A task is reported once it has added as much. */
+/** Allocations are tracked once this fraction of the heap is in use. A task that allocates as much is reported. */
 const HEAP_SHARE = 1 / 8;
-/** The counts of allocated bytes start again when they cover this many tasks. */
+/** The maximum number of tasks whose allocations are tracked. When it is reached, all counts are reset. */
 const MAX_COUNTED = 10_000;
 
 /**
- * Follows which task the executor's thread is running, across `await` and callbacks. It writes that to the task board,
- * so that the watchdog can name the culprit even during a native call.
+ * Tracks which task (a step, an invocation or a call) the executor is running, across `await` and callbacks. It writes
+ * the task's label to shared memory, so the watchdog can identify it even while the thread is in native code.
  */
 export class TaskTracker {
-  /** The labels of the nested calls that run now, outermost first. */
+  /** The stack of task labels for the nested calls that are running, outermost first. */
   readonly #labels: string[] = [];
   readonly #write: ((note: Note) => void) | null;
   #label = IDLE;
-  /** The bytes that each invocation has allocated, by its label. */
+  /** The number of bytes that each actor's invocations have allocated, keyed by task label. */
   readonly #allocated = new Map<string, number>();
   #mostAllocated = { label: IDLE, bytes: 0 };
   #usedBytes = 0;
 
-  /** @param write if given, each switch is also written there, so that the node knows it after a sudden death */
+  /** @param write if given, it reports each task switch to the node, which then knows what ran before a sudden crash */
   constructor(write: ((note: Note) => void) | null) {
     this.#write = write;
     createHook({
@@ -42,18 +42,18 @@ export class TaskTracker {
     }).enable();
   }
 
-  /** The label of the code that runs now. */
+  /** The label of the task that is running now. */
   get label(): string {
     return this.#label;
   }
 
-  /** @see SandboxOptions.onSwitch */
+  /** Called by the sandbox with a task when its user code starts running, and with null when it stops. */
   readonly onSwitch = (task: Task | null): void => {
     if (task === null) this.#leave();
     else this.#enter(formatLabel(task));
   };
 
-  /** Called from the event loop. An interrupted step may have left calls open. */
+  /** Records that the event loop is alive, and clears the label stack, which an interrupted step leaves dirty. */
   onLoopTurn(): void {
     board.countLoopTurn();
     this.#labels.length = 0;
@@ -80,7 +80,7 @@ export class TaskTracker {
     board.label = label;
   }
 
-  /** The heap can run out during any task. A leak is better found by the sum of what each invocation has allocated. */
+  /** Charges heap growth to the current invocation. This finds a leak, whereas any task can hit the heap limit. */
   #countAllocation(write: (note: Note) => void): void {
     const heap = getHeapStatistics();
     const usedBytes = heap.used_heap_size + heap.external_memory;
@@ -88,7 +88,7 @@ export class TaskTracker {
     const label = this.#label;
     const minBytes = HEAP_SHARE * heap.heap_size_limit;
     this.#usedBytes = usedBytes;
-    // A correct invocation that runs for days allocates much, too.
+    // Forget the counts while the heap is small, or a healthy long-running invocation would look like a leak.
     if (usedBytes < minBytes) return this.#forgetAllocations(write);
     if (grownBytes <= 0 || !label.startsWith('0 ')) return;
     if (this.#allocated.size === MAX_COUNTED) this.#allocated.clear();

@@ -18,7 +18,7 @@ type Options = Pick<ServeOptions, 'stepTimeoutMs' | 'executorTimeoutMs' | 'logLe
 type Loaded = Parameters<ProcessListener['onLoad']>[0];
 
 /**
- * Runs the user's machines on the thread of the node. It can interrupt only JavaScript that it has called itself.
+ * Runs the user's machines on the node's own thread. Timeouts then cannot interrupt code that runs after an `await`.
  * @param ownsProcess false if the node is embedded in an application, whose uncaught errors it must not intercept
  */
 export function runInProcess(
@@ -54,19 +54,19 @@ export function runInProcess(
   };
 }
 
-/** What `actorum dev` needs besides the `UserCode`. */
+/** The extra features of an executor process that `actorum dev` uses for reloading and debugging. */
 export type Debuggable = {
-  /** The files of the user's modules, and of all that they import outside of packages. */
+  /** The files of the user's modules and their imports, except those in `node_modules`. */
   readonly modules: readonly string[];
-  /** Opens Node's inspector in the executor, and in each later one. */
+  /** Opens the Node.js inspector in the executor process, and again after each restart. */
   inspect(address: { readonly host: string; readonly port: number }): void;
 };
 
 /**
- * Runs the machines of these modules in an executor process. If they export an `authorize` hook, that runs in a second
- * process, so that requests are served while an actor holds the first.
- * @param isDev whether to list the loaded modules, and to run the hook beside the machines, where a debugger reaches it
- * @throws UsageError if the modules cannot be used
+ * Runs the machines of these modules in an executor process. If the modules export an `authorize` hook, it runs in a
+ * second process, so that requests are still authorized while an actor blocks the first.
+ * @param isDev if true, the loaded modules are listed, and the hook runs in the first process, for debugging
+ * @throws UsageError if the modules cannot be loaded
  */
 export async function runInChildProcess(
   files: readonly string[],
@@ -112,7 +112,7 @@ function startExecutor(
   readonly loaded: Loaded;
   readonly inspect: Debuggable['inspect'];
 }> {
-  // `console.log` is shown by default, although the default level of an embedded node hides its own routine lines.
+  // Lower the default level `warn` to `info` for the executor's output, so that the user's `console.log` is shown.
   const output = createLogger(logLevel === 'warn' ? 'info' : logLevel, undefined, logFormat);
   let inspected: Parameters<Debuggable['inspect']>[0] | null = null;
   let child: ExecutorProcess | undefined;
