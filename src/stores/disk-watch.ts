@@ -3,12 +3,12 @@ import type { Notice } from '../protocol/notice.ts';
 import type { DiskUse } from '../storage/files/disk-space.ts';
 import { formatBytes } from '../util/format.ts';
 
-/** Between two ticks, the disk is also measured after each so many written bytes. */
+/** Besides the periodic check, the disk is measured again whenever this many bytes have been written. */
 const MEASURED_BYTES = 256 * 1024;
-/** With this much free space, the ballast waits for so many ticks. A node that runs briefly then writes none. */
+/** If `bytes` are free, the ballast file (reserved disk space) is written only after `ticks`, so short runs skip it. */
 const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
 
-/** Keeps the disk use of a node up to date, and logs when the disk becomes full or has room again. */
+/** Tracks how full a node's disk is, and logs when the disk becomes full or has room again. */
 export class DiskWatch {
   #use: DiskUse;
   readonly #id: string;
@@ -30,14 +30,14 @@ export class DiskWatch {
     return this.#use;
   }
 
-  /** Call it about once a second. Other programs use the file system, too. */
+  /** Measures the disk and refills the ballast file. Call it about once a second, as other programs use space too. */
   tick(): void {
     this.#ticks += 1;
     this.measure();
     this.#keepBallast();
   }
 
-  /** Fast writes can fill a disk between two ticks. */
+  /** Counts written bytes, and measures the disk early, because fast writes can fill it between two ticks. */
   countWritten(bytes: number): void {
     this.#unmeasuredBytes += bytes;
     if (this.#unmeasuredBytes >= MEASURED_BYTES) this.measure();
@@ -48,7 +48,7 @@ export class DiskWatch {
     try {
       this.#use = this.#space.measure();
     } catch {
-      // The directory is gone, or its device has failed. The next write reports that.
+      // The directory is gone, or its device has failed. Ignore that here: the next write reports the error.
       return;
     }
     const { isFull, roomBytes } = this.#use;

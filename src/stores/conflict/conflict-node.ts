@@ -38,7 +38,7 @@ export type ConflictNodeOptions = ConflictSettings & {
    */
   readonly clusterName: string;
   readonly storage: OpenedDisk;
-  /** Null or left out for storage in memory. */
+  /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
   readonly space?: DirectorySpace | null;
   readonly transport: PeerTransport;
 };
@@ -61,7 +61,7 @@ export class ConflictNode {
   readonly notices: Observable<Notice>;
   /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs = new Subject<number>();
-  /** Null without a data directory. */
+  /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
   readonly #replica: ConflictStoreReplica;
   readonly #transport: PeerTransport;
@@ -73,7 +73,7 @@ export class ConflictNode {
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
   #isTurnDue = false;
-  /** A client has deleted a key since the last check of the disk. */
+  /** Whether a client has deleted a key since the last disk check. */
   #hasDeleted = false;
 
   constructor(options: ConflictNodeOptions) {
@@ -126,7 +126,7 @@ export class ConflictNode {
     this.#timers.set('disk', DISK_CHECK_MS, () => {
       this.#watchDisk(space);
       this.disk?.tick();
-      // A full disk gets too few writes for the deletions to leave the journal.
+      // Free the space of deleted keys now. Normally later writes trigger that, but a full disk rejects writes.
       if (this.#hasDeleted && this.disk?.use.isFull) void space.dropGarbage();
       this.#hasDeleted = false;
     });

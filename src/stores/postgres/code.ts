@@ -2,8 +2,8 @@ import { type ActorType, type ActorTypes, listStates } from '../../actors/actor-
 import { hash } from '../../util/hash.ts';
 
 /**
- * The machines of a worker, as it publishes them to the other workers. A fingerprint is a hash of a machine's version,
- * states, event types and indexes. These determine which stored actors a worker can load, and which events it knows.
+ * The fingerprint of each actor type that a worker runs. Workers compare these to detect a rolling deploy. A
+ * fingerprint is a hash of the machine's version, states, event types and indexes.
  */
 export type Code = readonly (readonly [type: string, fingerprint: number])[];
 
@@ -11,10 +11,10 @@ export function describeCode(types: ActorTypes): Code {
   return types.all.map((type) => [type.name, computeFingerprint(type)]);
 }
 
-/** Reports whether one of the `others` has a different machine for this actor type. */
+/** Reports whether any other worker runs a different machine for this actor type. */
 export function differsIn(type: string, own: Code, others: readonly Code[]): boolean {
   const [, fingerprint] = own.find(([one]) => one === type) ?? [];
-  // A request for an unknown type comes from a worker that knows it, and may have joined too recently to be listed.
+  // Treat an unknown type as different. The requesting worker knows it, but may be too new to appear in `others`.
   if (fingerprint === undefined) return true;
   return others.some((code) => code.some(([one, other]) => one === type && other !== fingerprint));
 }

@@ -32,7 +32,7 @@ export class DatabaseFailure extends Error {
   }
 }
 
-/** The error of `Database.prepare` if the server cannot be reached, or is starting. A later attempt may succeed. */
+/** Thrown by `Database.prepare` if the server is unreachable or still starting, so that a retry may succeed. */
 export class DatabaseAway extends UsageError {}
 
 /**
@@ -41,7 +41,7 @@ export class DatabaseAway extends UsageError {}
  */
 export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
 
-/** Returns a `Query` whose statements fail unless the server that runs them has granted the lease of `session`. */
+/** Wraps `query` so that a statement fails unless it runs on the server that granted this session's lease. */
 export function underLease(query: Query, session: string): Query {
   return (text, values = []) =>
     query(`select * from (${text}) found where $schema.is_serving($${values.length + 1})`, [
@@ -78,10 +78,10 @@ const FALLBACK_MS = 10_000;
  * handshake, or rejected authentication.
  */
 const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
-/** Matches the codes of a server that is unreachable, starting, stopping or full. */
+/** Matches the error codes which mean that the server is unreachable, starting, stopping or out of connections. */
 const AWAY_CODE =
   /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
-/** Matches what the driver and PgBouncer say about such a server. */
+/** Matches the error messages with which the `pg` driver and PgBouncer report an unavailable server. */
 const AWAY_TEXT =
   /^Connection terminated|timeout|has not answered|server login has been failing|server conn crashed/;
 const READ_MS = 30_000;
@@ -104,7 +104,7 @@ const TYPES = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String } as 
 export class Database {
   /** A description of the database for logs and error messages. It contains no credentials. */
   readonly title: string;
-  /** The secret that the workers of the cluster share. It is empty until `prepare` has ended. */
+  /** The secret with which the cluster's workers authenticate each other. Empty until `prepare` has finished. */
   secret = '';
   readonly #options: DatabaseOptions;
   readonly #pools: { readonly [use in Use]: pg.Pool };
@@ -214,7 +214,7 @@ export class Database {
    * concurrently.
    * @returns the cluster name, and the shared secret that workers use to authenticate each other
    * @throws UsageError if the database is unusable; the error includes advice on how to fix it
-   * @throws DatabaseAway if the server may only be down for now
+   * @throws DatabaseAway if the server is unreachable, which may be temporary
    */
   async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
     try {
@@ -275,7 +275,7 @@ export class Database {
 
   /**
    * Checks out a connection from `pool`. Discards any that were last used before the latest `query` timeout, and any
-   * with an open transaction. An application's pool has those if its `query_timeout` has ended a waiting ROLLBACK.
+   * with an open transaction. An application's own pool can contain the latter if one of its ROLLBACKs timed out.
    */
   async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
     const { store, timeoutMs } = this.#options;
@@ -285,7 +285,7 @@ export class Database {
         : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
       const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
       this.#timeoutsAtUse.set(client, this.#timeouts);
-      // Older versions of the driver lack this method.
+      // Older versions of the `pg` driver lack `getTransactionStatus`. Assume an idle connection there.
       const isInTransaction = /[TE]/.test(client.getTransactionStatus?.() ?? 'I');
       if (!isStale && !isInTransaction) return client;
       client.release(true);
@@ -322,7 +322,7 @@ export class Database {
     });
     // Without an error listener, a connection that breaks between two statements would crash the process.
     client.on('error', ignore);
-    // If an operator cancels the wait for a synchronous standby, PostgreSQL reports success and only adds a warning.
+    // Treat a cancelled wait for a synchronous standby as a failure. PostgreSQL reports success, with only a warning.
     let unconfirmed: Error | null = null;
     const onNotice = ({
       routine,
@@ -355,8 +355,8 @@ export class Database {
       if (this.#busy.delete(destroy)) client.off('error', ignore).off('notice', onNotice).release();
       return result;
     } finally {
-      // Destroy the connection unless it was released above. This also rolls back any open transaction. A ROLLBACK
-      // could time out behind a statement that still runs, and the pool would get the transaction back.
+      // Destroy the connection unless it was released above, which also rolls back any open transaction. An explicit
+      // ROLLBACK could time out behind a running statement, and leave the transaction open in the pool.
       destroy();
     }
   }

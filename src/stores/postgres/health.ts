@@ -6,27 +6,27 @@ import type { Router } from './router.ts';
 import { PARTITIONS } from './rows.ts';
 import type { Worker } from './worker.ts';
 
-/** One worker in the answer of `GET /status`. */
+/** The status of one worker, as reported by `GET /status`. */
 export type WorkerHealth = {
   readonly id: string;
   readonly address: string;
   /** The version of actorum that the worker runs. */
   readonly version: string;
   readonly partitions: number;
-  /** The length of the lease, and what is left of it by the clock of the database. */
+  /** The duration of the worker's lease. `leaseLeftMs` is the remaining time, by the database's clock. */
   readonly leaseMs: number;
   readonly leaseLeftMs: number;
-  /** Whether the answering worker has a connection to this one. */
+  /** Whether the worker that serves `GET /status` is connected to this worker. */
   readonly isReachable: boolean;
 };
 
 export type DatabaseHealth = {
-  /** The version of PostgreSQL. */
+  /** The PostgreSQL server's version. */
   readonly version: string;
-  /** The size of the store's tables and indexes. PostgreSQL does not tell how much of its disk is free. */
+  /** The total size of the store's tables and indexes. Free disk space is unknown: PostgreSQL does not report it. */
   readonly bytes: number;
   readonly oldestTransactionMs: number;
-  /** `mode` and `lagBytes` are null unless the worker's user has the role `pg_read_all_stats`. */
+  /** The standby servers. `mode` and `lagBytes` are null unless the database user has the role `pg_read_all_stats`. */
   readonly standbys: readonly {
     readonly name: string;
     readonly mode: 'async' | 'potential' | 'sync' | 'quorum' | null;
@@ -34,14 +34,14 @@ export type DatabaseHealth = {
   }[];
 };
 
-/** The answer of `GET /status`. A worker without a lease knows no `workers` and no `database`, and warns about that. */
+/** The response of `GET /status`. If this worker has no lease, `workers` and `database` are empty, with a warning. */
 export type WorkersHealth = {
   readonly store: 'postgres';
   readonly node: string;
   readonly partitions: number;
   readonly workers: readonly WorkerHealth[];
   readonly database: DatabaseHealth | null;
-  /** What needs the attention of an operator, one sentence each. */
+  /** The problems that need an operator's attention, as one message each. */
   readonly warnings: readonly string[];
 };
 
@@ -56,7 +56,7 @@ type Sources = {
 
 type Row = Omit<DatabaseHealth, 'oldestTransactionMs'> & {
   readonly sessions: readonly (Omit<WorkerHealth, 'isReachable'> & { readonly process: string })[];
-  /** The number of different sets of machines among the workers. */
+  /** The number of distinct code versions among the workers. More than one means that a deploy is in progress. */
   readonly codes: number;
 };
 
@@ -74,7 +74,7 @@ const STATUS = `
         'leaseLeftMs', greatest(0, round(extract(epoch from expires_at - clock_timestamp()) * 1000))) order by worker, address), '[]')
       from $schema.sessions s where ended_at is null) as sessions`;
 
-/** Describes the workers and their database, as this worker sees them. */
+/** Builds the response of `GET /status`: the health of all workers and of the database, as this worker sees it. */
 export async function describeHealth(sources: Sources): Promise<WorkersHealth> {
   const { id, process, worker, router, oldTransactions } = sources;
   const common = { store: 'postgres', node: id, partitions: PARTITIONS } as const;

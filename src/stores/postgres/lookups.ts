@@ -12,25 +12,26 @@ import { nameOf } from '../../actors/record.ts';
 import { type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 
-/** Finds actors by the fields of `meta.indexes`, in the table `index_entries`. */
+/** This file finds actors by their indexed fields (`meta.indexes`), using the table `index_entries`. */
 
 export type Group = ActorSummary & { readonly summary: string; readonly count: number };
 export type Select = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>;
 
-/** Selects the groups of the actor type `$1`. Decode each with `decodeGroup`. */
+/** SQL that counts the actors of type `$1`, grouped by state, status and version. Decode rows with `decodeGroup`. */
 export const SELECT_GROUPS = `
   select summary, value, status, version, stamp, is_retrying as "isRetrying", sum(count) as count from $schema.summaries
   where type = $1 group by summary, value, status, version, stamp, is_retrying having sum(count) > 0 order by summary`;
 
-/** The beginning of `details`, as far as `readFields` needs it. */
+/** SQL that selects only the start of the `details` column, which holds the actor's indexed fields. */
 export const FIELDS_COLUMN = `left(details, strpos(details, '${FIELDS_END}') + ${FIELDS_END.length - 1})`;
 
 export function decodeGroup(row: Group): Group {
   return { ...row, value: fromText(row.value), version: fromText(row.version) };
 }
 
-// The first row has the groups, so that they come from the same snapshot as the entries. Its other columns are null if
-// no actor matches. An entry of the group G is below the text "G0", because "0" follows "/".
+// SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the
+// same snapshot; its other columns are null if no actor matches. The entries under a prefix P lie between "P/" and
+// "P0", because "0" follows "/" in ASCII.
 const LOOKUP = `
   with page as (
     select e.id from unnest($2::text[]) g (prefix), lateral (
@@ -54,8 +55,8 @@ type Row = ActorColumns & {
 
 /**
  * Lists the actors that match the first condition of `filter.where`.
- * @param expected the groups that matched the filter a moment ago
- * @throws HttpError 503 if an index is being filled
+ * @param expected the actor groups (by state, status and version) that matched the filter in an earlier query
+ * @throws HttpError 503 if the backfill of an index has not finished
  */
 export async function lookUp(
   query: Select,
@@ -72,7 +73,7 @@ export async function lookUp(
   const names = filter.where.map(({ name }) => name);
   requireFilled(type, names, groups);
   const summaries = new Map(expected.map((group) => [group.summary, group]));
-  // A match may have just moved into a new group, whose entries the query has not read.
+  // Repeat the lookup if a new actor group has appeared since `expected` was read, or its actors would be missed.
   const missed = groups.filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
   if (missed.length > 0)
     return lookUp(query, type, filter, { after, limit, withRows }, [...expected, ...missed]);

@@ -2,23 +2,23 @@ import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 
-/** A row of `OLDEST`. PostgreSQL hides `state` and `age_ms` of other users from a user without `pg_read_all_stats`. */
+/** The oldest open transaction. Without `pg_read_all_stats`, `state` and `age_ms` are null for other users. */
 type Holder = {
-  /** The process of the session; null for a prepared transaction, whose name is then in `application`. */
+  /** The process id of the session. Null for a prepared transaction, whose name is then in `application`. */
   readonly pid: number | null;
   readonly user: string;
   readonly application: string;
   readonly database: string;
   readonly state: string | null;
   readonly age_ms: number | null;
-  /** The oldest transaction id whose rows vacuum must keep for it. */
+  /** The transaction's xmin horizon: vacuum must keep all row versions from this transaction id on. */
   readonly horizon: string;
 };
 
 /**
- * Finds the transaction that holds vacuum back furthest. A transaction id does that in all databases of the server, and
- * a snapshot only in its own. An idle READ COMMITTED transaction keeps a snapshot if its last query had a parameter, so
- * the isolation level decides nothing. All snapshots reach back to the oldest transaction id, so its owner wins a tie.
+ * SQL that finds the transaction with the oldest xmin horizon, which is the one that blocks vacuum. A transaction id
+ * blocks vacuum in all databases of the server, and a snapshot only in its own. The isolation level is ignored, because
+ * even an idle READ COMMITTED transaction can hold a snapshot. In a tie, the owner of the transaction id is reported.
  */
 const OLDEST = `
   select pid, "user", application, database, state, extract(epoch from now() - began) * 1000 as age_ms, horizon::text
@@ -35,13 +35,13 @@ const WARN_AFTER_MS = 30_000;
 const CHECKS_UNTIL_WARNING = 6;
 
 /**
- * Watches for a transaction that stays open, in any session of the database. Vacuum cannot remove the row versions that
- * such a transaction may see, so each commit of a worker gets slower for as long as it lasts.
+ * Warns about long-running transactions in any session of the database. Vacuum cannot remove the row versions that such
+ * a transaction may see, so the worker's commits get slower until it ends.
  */
 export class OldTransactions {
   /** The age of the oldest open transaction at the latest check; 0 if there was none. */
   ageMs = 0;
-  /** Names the transaction, and how to end it. Null unless one is older than the limit. */
+  /** A message that names the long-running transaction and says how to end it. Null if there is none. */
   warning: string | null = null;
   readonly #database: Database;
   readonly #log: Logger;
@@ -68,7 +68,7 @@ export class OldTransactions {
         const [holder] = await this.#database.read<Holder>(OLDEST);
         this.#follow(holder);
       } catch (error) {
-        // `Worker` logs outages of the database.
+        // Ignore database failures here, because `Worker` already logs outages.
         if (!(error instanceof DatabaseFailure)) throw error;
       }
       if (!this.#isClosed) this.#checkLater();

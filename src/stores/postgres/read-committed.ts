@@ -1,14 +1,14 @@
 import pg from 'pg';
 
-/** The driver exports the function that turns a parameter into text, but its types lack it. */
+/** The `pg` driver's function that converts a query parameter to text. It is missing from the driver's types. */
 const { prepareValue } = (pg as unknown as { utils: { prepareValue(value: unknown): unknown } }).utils;
 
 /**
- * Runs one statement in a transaction of its own at READ COMMITTED, whatever the default of the database is. The
- * functions of schema.ts need that level: at a higher one, concurrent workers abort each other.
+ * Runs one statement in its own READ COMMITTED transaction, regardless of the database's default isolation level. The
+ * SQL functions in schema.ts need that level: at a higher one, concurrent workers abort each other.
  *
- * BEGIN, the statement and COMMIT leave in one write. So they cost one round trip, and a frozen worker holds no lock. A
- * setting of the connection would not pass PgBouncer, and would change the connections of an application's pool.
+ * BEGIN, the statement and COMMIT are sent in one write, so they cost one round trip, and a frozen worker holds no
+ * lock. A session-level setting would not work through PgBouncer, and would affect an application's shared pool.
  *
  * After an error the transaction stays open, so the caller must close the connection.
  */

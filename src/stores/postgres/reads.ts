@@ -66,7 +66,7 @@ export function asUnavailable(error: unknown): never {
 /**
  * Creates the read operations of the actor API. They query the database directly instead of asking the worker that owns
  * the actor. Writes are acknowledged only after they commit, so these reads are linearizable while the lease holds.
- * @param read see `Worker.read`
+ * @param read runs a SELECT, and fails if this worker has no lease
  */
 export function openReads(database: Database, read: Query, host: ReadHost): Reads {
   const query = <Row>(text: string, ...values: unknown[]) => read<Row>(text, values).catch(asUnavailable);

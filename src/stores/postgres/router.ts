@@ -45,7 +45,7 @@ type Call = {
   readonly number: number;
   readonly name: string;
   readonly op: ActorOperation;
-  /** The idempotency key that all copies of the request share. Null until it is forwarded. */
+  /** The idempotency key that all resends of this request share. Null until the request is first forwarded. */
   forwardKey: IdempotencyKey | null;
   readonly endMs: number;
   readonly resolve: (answer: Answer) => void;
@@ -56,7 +56,7 @@ type Call = {
    * The number of delivery attempts that may have taken effect. Attempts known to have been rejected are not counted.
    */
   copies: number;
-  /** The worker processes that have got a copy. */
+  /** The worker processes to which this request has been sent so far. */
   readonly receivers: Set<string>;
 };
 
@@ -75,7 +75,7 @@ const RESEND_MS = 1000;
  */
 export class Router {
   topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
-  /** The connections to the other workers. Null until the database has given the secret with which they authenticate. */
+  /** The connections to the other workers. Null until their shared secret has been read from the database. */
   transport: TcpTransport | null = null;
   /** Emits the name of an actor when another worker has answered a request for it. */
   readonly forwarded = new Subject<string>();
@@ -96,7 +96,7 @@ export class Router {
   #ackedBelow = 1;
   #isRefreshing = false;
 
-  /** @param own the name of this process */
+  /** @param own the unique name of this worker's process */
   constructor(own: string, worker: Worker, database: Database) {
     this.#own = own;
     this.#worker = worker;
@@ -113,7 +113,7 @@ export class Router {
     return this.topology.sessions.some((one) => one.process === process);
   }
 
-  /** @see ActorService.request */
+  /** Executes a write on the worker that owns the actor. Never rejects: errors are returned in the result. */
   request(op: ActorOperation): Promise<Answer> {
     return new Promise((resolve) => {
       const [number, name, endMs] = [
@@ -211,8 +211,8 @@ export class Router {
 
   #end(number: number, outcome: Outcome, index: number | null): void {
     const call = this.#calls.get(number);
-    // A "temporarily unavailable" error leaves no idempotency record. Its worker refuses all further copies, but a copy
-    // at another worker may still succeed. In that case report a timeout, which tells the client that the outcome is
+    // A "temporarily unavailable" error is not stored, so only the worker that returned it rejects resends. If the
+    // request was also sent to another worker, it may still succeed there. Report a timeout then: the outcome is
     // unknown.
     const hasOtherCopy = call?.copies !== 1 && call?.receivers.size !== 1;
     const isInDoubt =

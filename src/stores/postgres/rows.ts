@@ -73,8 +73,7 @@ export function encodeClientId(clientId: string): { readonly key: string; readon
 
 /**
  * An actor as stored in the `actor_rows` table. `born` is the commit index at which the actor was created. `key`
- * combines the actor's type, status, state value and version, and is used to group actors for counting (see
- * `groupKey`).
+ * identifies the actor's type and summary (state, status, version), and groups actors for counting.
  */
 export type PostgresActor = StoredActor & {
   readonly born: number;
@@ -165,7 +164,7 @@ export class Writes {
   readonly #sent: List = [];
   readonly #taken: List = [];
   readonly #kept: List = [];
-  /** The receiver whose messages are discarded, and which of them. A transaction has at most one, as its last change. */
+  /** The actor whose outbox messages are discarded, and which ones. Only a transaction's last change can discard. */
   readonly #discarded: List = [];
 
   /** Adds one actor write to the transaction. Returns the actor's new state, or null if it no longer exists. */
@@ -269,7 +268,7 @@ export class Writes {
     ].map((list) => (list.length === 0 ? null : list.join(SEPARATOR)));
   }
 
-  /** Returns the index entries that the transaction removes, and those that it adds. */
+  /** Returns the entries that this transaction removes from and adds to the table `index_entries`. */
   #listEntries(): readonly [removed: List, added: List] {
     const lists: [List, List] = [[], []];
     for (const [name, actor] of this.#actors) {
@@ -301,7 +300,8 @@ export class Writes {
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;
-      // A base serves less than one such batch. So the history still has it, and it is deleted at most one batch late.
+      // Store the step as a delta from an earlier step (its base), unless the base is a whole deletion batch old or its
+      // deltas have outgrown the view. The age limit keeps a base from delaying history cleanup by more than a batch.
       if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
         base = extendBase(base, before.row.view, delta.view);
       else base = { index: own, number, delta: null, weight: 0 };
@@ -355,7 +355,7 @@ export class Writes {
     base?: Base,
   ): void {
     this.#steps.push(toText(name), index, number, before, toText(cause));
-    // A view is JSON from `JSON.stringify`, so `toText` leaves it as it is, and the offsets of a delta hold.
+    // The delta's offsets stay valid after escaping, because `toText` never changes the output of `JSON.stringify`.
     if (base?.delta == null) this.#steps.push(toText(view), toText(emitted), null, null);
     else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
   }

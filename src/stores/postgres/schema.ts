@@ -29,7 +29,7 @@ const WRITES = `language plpgsql ${PLANNED}`;
 const READS_TIMES = `language plpgsql stable ${PLANNED} set extra_float_digits = 3`;
 const READS = `language plpgsql stable ${PLANNED}`;
 
-/** A lease needs the same confirmation as a commit, from the disk and from each synchronous standby. */
+/** SQL that turns `synchronous_commit` on for this transaction, so that leases and commits are durable. */
 const DURABLY = `if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;`;
 
 /**
@@ -46,10 +46,10 @@ export function mayBeCut(texts: readonly string[]): boolean {
   return 3 * texts.reduce((sum, { length }) => sum + length, 0) >= PART_BYTES;
 }
 
-/** The SQL expression for the whole view of the row `s` of the table `steps`. */
+/** SQL that returns the full view (the client-visible state) of the `steps` row `s`, applying its delta if needed. */
 export const WHOLE_VIEW = `case when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end`;
-/** The same for the approximate size of that view. It rebuilds nothing. */
+/** SQL that returns the approximate size of the full view of the `steps` row `s`, without applying its delta. */
 export const VIEW_BYTES = 'coalesce(s.length, octet_length(s.view))';
 
 const TABLES = `
@@ -59,23 +59,22 @@ create table store (
   -- The name of the cluster, and the secret with which its workers authenticate each other.
   cluster text not null,
   secret text not null,
-  -- Indexes below this one are from before a restore, or from before a loss of commits.
+  -- Commit indexes below this value date from before a restore, or from before the database lost commits.
   floor bigint not null default 0,
-  -- The server and timeline on which the present sessions began, and the ranges of indexes skipped at each change of
-  -- server.
+  -- The server run and WAL timeline on which the current sessions began.
   server text,
   timeline text,
-  -- Identifies the copy of the tables in which the present sessions began. Restoring a dump makes a new copy.
+  -- copy_id changes when a dump is restored. skipped lists the commit index ranges left out at server changes.
   copy_id text,
   skipped int8range[] not null default '{}',
   restore_id text not null default '',
-  -- The number of loaded parts; -1 after an abort.
+  -- The number of backup parts that the latest restore has loaded; -1 if it was aborted.
   restore_parts int not null default -1,
-  -- When the latest part came; null unless a restore is under way.
+  -- The time at which the latest backup part arrived; null unless a restore is in progress.
   restore_time timestamptz
 );
 
--- No statement changes this row. So its xmin changes only when a dump is restored, even into the same tables.
+-- Detects restored dumps. This row is never updated, so its xmin changes only when a dump is restored.
 create table marker (is_one boolean primary key default true check (is_one));
 insert into marker default values;
 
@@ -84,19 +83,19 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
-  -- The version of actorum.
+  -- The version of actorum that the worker runs.
   program text not null,
-  -- The JSON of a Code of code.ts.
+  -- The fingerprints of the worker's machines, as JSON (see code.ts).
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
   expires_at timestamptz not null,
   ended_at timestamptz,
-  -- The length of the lease; null when it has surely ended. A worker reads under its lease even after its session.
+  -- The lease duration; null once the lease has certainly expired. A lease can outlast its session, for reads.
   lease interval,
-  -- The start time of the server that has granted the lease, and of a later one that is waiting for its end.
+  -- The start time of the server that granted the lease. awaited_by is that of a later server waiting for it to end.
   granted_by timestamptz not null default pg_postmaster_start_time(),
   awaited_by timestamptz,
-  -- The index of the session's latest commit. Each commit names the one before it.
+  -- The index of the session's latest commit. The next commit must present it, so that none is skipped.
   last_index bigint not null,
   full_mailboxes json not null default '[]'
 ) with (fillfactor = 30);
@@ -108,7 +107,7 @@ create table partitions (
   partition smallint primary key,
   session text,
   epoch bigint not null default 0,
-  -- The index of the latest deletion whose step was purged from the table steps.
+  -- The commit index of the latest actor deletion whose tombstone has been purged from the table steps.
   purged_index bigint not null default 0
 ) with (fillfactor = 50);
 insert into partitions select generate_series(0, 255);
@@ -134,7 +133,7 @@ create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
 create index on actor_rows (partition) where needs_recovery;
 
--- The number of actors with a type and an ActorSummary. Each worker counts in a shard of its own.
+-- Counts actors by type and summary (state, status, version). Each worker updates its own shard, to avoid locks.
 create table summaries (
   type text collate "C",
   summary text collate "C",
@@ -148,7 +147,7 @@ create table summaries (
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
 
--- The entries of meta.indexes. See src/protocol/index-entries.ts.
+-- The secondary indexes that machines declare in meta.indexes. src/protocol/index-entries.ts has the format.
 create table index_entries (entry text collate "C" primary key);
 
 -- The steps of all actors, for histories and streams. The deletion of an actor is a step with the number -1.
@@ -160,15 +159,14 @@ create table steps (
   cause text not null,
   view text not null,
   emitted text not null,
-  -- Unless base is null, view is a delta from the view of the step with that index, and the whole view has about this
-  -- length. See step-views.ts.
+  -- If base is set, view holds only a delta from the step with that index, and length is the full view's length.
   base bigint,
   length int,
   primary key (name, index)
 );
 
--- Steps to delete: those up to index with a number below first_step. They stay until due, so that slow streams can
--- catch up.
+-- History steps scheduled for deletion: those up to index that are numbered below first_step. Deletion waits until due,
+-- so that slow streams can catch up.
 create table garbage (
   id bigint generated always as identity primary key,
   due timestamptz not null,
@@ -193,8 +191,8 @@ create table requests (
 );
 create index on requests (expires_at);
 
--- Messages between actors. The receiver's owner marks each message that it has counted with its epoch. characters is
--- the length of the event. A dead letter is_undelivered.
+-- Pending messages between actors. epoch is that of the last owner that has counted the message, characters is the
+-- length of the event, and is_undelivered marks a dead letter.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
@@ -208,7 +206,7 @@ create table outbox (
   receiver text collate "C" not null,
   message text not null
 );
--- These indexes are partial for the same reason as those of actor_rows.
+-- These indexes are partial, so that the planner cannot pick one of them for a lookup by id and scan it whole.
 create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
 create index on outbox (receiver, is_undelivered, position, index, place) where receiver is not null;
 `;
@@ -229,8 +227,8 @@ create function end_leases(ended text[]) returns void ${WRITES} as $$ begin
   update sessions set lease = null where session = any(ended);
 end $$;
 
--- Whether a lease of an earlier server may still hold. That server may be running, and a worker may read from it. The
--- clocks of the two may differ, so this one waits for the whole length of each lease.
+-- Reports whether a lease granted by a previous server may still be valid, so that a worker could still read from that
+-- server. The two clocks may differ, so this server waits for the full duration of each such lease.
 create function awaits_leases() returns boolean ${WRITES} as $$ begin
   update sessions set awaited_by = pg_postmaster_start_time(), expires_at = clock_timestamp() + lease
     where lease is not null and pg_postmaster_start_time() not in (granted_by, coalesce(awaited_by, granted_by));
@@ -241,7 +239,7 @@ end $$;
 
 create function abort_restore() returns void ${WRITES} as $$ begin
   truncate actor_rows, summaries, index_entries, steps, garbage, requests;
-  -- Restored messages have the position 0. Applications may have sent others meanwhile.
+  -- Delete only the restored messages, which have position 0. Applications may have sent others during the restore.
   delete from outbox where position = 0;
   update store set restore_time = null, restore_parts = -1 where is_one;
 end $$;
@@ -262,20 +260,20 @@ create function present_copy() returns text ${READS} as $$ begin
     (select oid from pg_database where datname = current_database()));
 end $$;
 
--- Identifies the server's present run and this copy of the tables. Commits can be lost only when this value changes.
+-- Identifies this run of the server and this copy of the tables. Commits can be lost only when it changes.
 create function present_server() returns text ${READS} as $$ begin
   return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, present_copy());
 end $$;
 
--- The server's timeline. It changes with a promotion, and with a recovery to a point in time. Null on a server that
--- does not show its WAL.
+-- Returns the server's WAL timeline, which changes after a promotion or a point-in-time recovery. Returns null if the
+-- server does not expose its WAL.
 create function present_timeline() returns text ${WRITES} as $$ begin
   return left(pg_walfile_name(pg_current_wal_lsn()), 8);
 exception when others then return null;
 end $$;
 
--- known_index is the latest commit that the database has confirmed to this process, in known_session. known_session is
--- null if the previous session made no commit. If the worker must try again later, the result is the reason as a string.
+-- Starts a worker's session. If the worker must retry later, returns the reason as a string. To detect lost commits,
+-- the worker passes its latest confirmed commit (known_index) and its previous session (null if that had none).
 create function join_cluster(
   own text, own_process text, own_worker text, own_address text, own_program text, own_code text, lease_ms int,
   known_session text, known_index bigint
@@ -291,10 +289,10 @@ declare
 begin
   ${DURABLY}
   select * into state from store where is_one for update;
-  -- pg_restore has not loaded this table yet.
+  -- The row is missing while pg_restore is still loading this table.
   if not found then return restoring; end if;
   is_copy := coalesce(state.copy_id <> present_copy(), false);
-  -- The clock in microseconds. It is capped at the year 2112, so that a wrong clock cannot lift the indexes above 2^53.
+  -- The current time in microseconds, capped at the year 2112 so that a wrong clock cannot push indexes above 2^53.
   clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return restoring; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
@@ -303,9 +301,9 @@ begin
   has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
     else coalesce((select last_index from sessions where session = known_session), 0) end;
   if state.server <> present_server() or (has_lost and state.floor <= known_index) then
-    -- Clients may have seen the indexes of lost commits, so these must not be used again. New indexes start at the
-    -- clock: indexes grow more slowly than it, so it is above all lost ones, unless it was set back. This also gives
-    -- two restores of the same backup different indexes.
+    -- Skip ahead, because clients may have seen the indexes of lost commits, which must not be reused. New indexes
+    -- start at the time in microseconds. Indexes grow more slowly than that, so it exceeds all lost ones unless the
+    -- clock was set back. Two restores of the same backup also get different indexes this way.
     perform end_sessions(array(select session from sessions where ended_at is null));
     used := greatest(highest_index(), known_index);
     first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
@@ -432,7 +430,7 @@ begin
     fields := ${split('kept')};
     update outbox set is_undelivered = true where id = any(fields);
   end if;
-  -- This comes before the new messages, because the owner has not counted those yet.
+  -- Discard before inserting this commit's new messages, which the receiver's owner has not seen and must keep.
   if discarded is not null then
     fields := ${split('discarded')};
     delete from outbox where receiver = fields[1] and is_undelivered;
@@ -449,8 +447,8 @@ begin
   end if;
 end $$;
 
--- Commits the changes after the index previous, up to latest. Returns false if the fence refuses them. A repetition
--- changes nothing. It still writes the session, so it is confirmed only when the first call is durable, too.
+-- Commits the changes with indexes above previous, up to latest. Returns false if the session or a partition was lost.
+-- A retry changes no data. It still updates the session row, so it returns only once the first call is durable.
 create function commit_changes(
   own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[], ${LIST_ARGUMENTS}
 ) returns boolean ${WRITES} as $$
@@ -471,9 +469,9 @@ begin
   return true;
 end $$;
 
--- Returns a row for each name, and stops early when the rows get too large. The other columns are null if the actor
--- does not exist. has_keys tells whether the actor has records of plain idempotency keys. The columns are listed,
--- because with the table's row type as its result, a call would wait for a lock before lock_timeout applies.
+-- Loads actors by name, and stops early at a size limit. A missing actor has null columns. has_keys is true if the
+-- actor has idempotency records for keys that callers chose. The result lists its columns, because using the table's
+-- row type would make a call wait for a lock before lock_timeout applies.
 create function load_actors(names text[]) returns table (
   name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
   due_ms numeric, needs_recovery boolean, summary text, view text, details text
@@ -493,8 +491,8 @@ begin
   end loop;
 end $$;
 
--- The idempotency record of each request that has one, by its position in the arguments. The outcome is null if the
--- client has acknowledged the answer.
+-- Looks up idempotency records. place is the request's position in the arguments. outcome is null if the client has
+-- already acknowledged the response.
 create function load_requests(keys text[], numbers bigint[])
 returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} as $$ begin
   return query
@@ -504,7 +502,7 @@ returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} a
     where r.number >= 0 or r.index > k.number;
 end $$;
 
--- For each client: the highest request number that has a record or is acknowledged.
+-- Returns, for each client, the highest request number that has an idempotency record or was acknowledged.
 create function highest_numbers(keys text[]) returns table (highest bigint) ${READS} as $$ begin
   return query
     select greatest(0, (select max(number) from requests r where r.key = k.key),
@@ -512,7 +510,7 @@ create function highest_numbers(keys text[]) returns table (highest bigint) ${RE
     from unnest(keys) with ordinality k (key, place) order by place;
 end $$;
 
--- Marks the messages that the owner has counted with its epoch.
+-- Records that a partition's owner has counted these outbox messages, by setting their epoch to the owner's.
 create function mark_messages(known text[], known_epochs bigint[]) returns void ${WRITES} as $$
 declare
   marks jsonb := jsonb_object(known, known_epochs::text[]);
@@ -520,9 +518,9 @@ begin
   update outbox o set epoch = (marks ->> o.id)::bigint where o.id = any(known) and o.epoch < (marks ->> o.id)::bigint;
 end $$;
 
--- Returns messages that the owner has not counted, without their events. Each owner marks the oldest messages of a
--- partition first, so a higher epoch means an older message. No partition starves. Unlike a cursor, the marks cannot
--- skip a transaction that commits late.
+-- Returns the outbox messages that the current owner has not counted yet, without their events. Owners mark messages
+-- oldest first, so a higher epoch means an older message. Partitions are read in random order, so that none starves.
+-- Marks are used because a cursor could skip a transaction that commits late.
 create function find_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
 returns table (id text, receiver text, characters int, is_undelivered boolean) ${WRITES} as $$ begin
   perform mark_messages(known, known_epochs);
@@ -534,8 +532,8 @@ returns table (id text, receiver text, characters int, is_undelivered boolean) $
     limit most;
 end $$;
 
--- The oldest messages of a receiver after the one with the id after_id: at most most, up to the one that reaches the
--- length most_characters. With own_epoch, only those that have this mark.
+-- Returns a receiver's oldest messages after after_id, limited by count (most) and by total size (most_characters). If
+-- own_epoch is given, only messages marked with that epoch are returned.
 create function oldest_messages(
   name text, undelivered boolean, after_id text, own_epoch bigint, most int, most_characters int
 ) returns setof text ${READS} as $$
@@ -557,7 +555,7 @@ begin
   end loop;
 end $$;
 
--- For each query: its messages as a JSON list. It stops early when the lists get too large.
+-- Reads the messages of several receivers, as one JSON array each. Stops early at a size limit.
 create function read_messages(
   known text[], known_epochs bigint[], names text[], undelivered boolean[], after_ids text[], epochs bigint[],
   limits int[], lengths int[]
@@ -575,7 +573,7 @@ begin
   end loop;
 end $$;
 
--- The due timers after a position in the index, and the first timer that is not due yet.
+-- Returns the due timers that sort after (after_ms, after_name), plus the first timer that is not due yet.
 create function due_timers(held smallint[], after_ms double precision, after_name text, now_ms double precision, most int)
 returns table (name text, due_ms numeric) ${READS_TIMES} as $$ begin
   for name, due_ms in
@@ -588,7 +586,7 @@ returns table (name text, due_ms numeric) ${READS_TIMES} as $$ begin
   end loop;
 end $$;
 
--- Deletes what is no longer needed. Returns whether more is left.
+-- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain.
 create function sweep(floor_keys text[], floor_series text[], floors bigint[], most int) returns boolean ${WRITES} as $$
 declare
   old garbage;
@@ -612,7 +610,7 @@ begin
   loop
     swept := swept + 1;
     if old.first_step is not null then
-      -- The base of a remaining step stays, and so do the steps in between, because a stream must find no gap.
+      -- Keep any step that a remaining step's delta is based on, and all later steps, so that streams see no gap.
       select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
       delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
     else
@@ -638,7 +636,8 @@ end $$;
 `;
 
 const QUERIES = `
--- Rebuilds a view. The delta has eight digits of the view's SHA-256, and a JSON list of literal texts and byte ranges.
+-- Rebuilds a step's view from its base and a delta. The delta is 8 hex digits of the result's SHA-256, followed by a
+-- JSON array of literal strings and byte ranges of the base.
 create function apply_delta(base text, delta text) returns text language plpgsql stable as $$
 declare
   source bytea := convert_to(base, 'UTF8');
@@ -653,8 +652,8 @@ begin
   return convert_from(built, 'UTF8');
 end $$;
 
--- Raises an error unless this very server has granted the lease of the session, and no restore is under way. Every read
--- calls this within its own snapshot, because one connection of a worker may lead to another server than the others.
+-- Raises an error unless this server granted the session's lease and no restore is in progress. Every read calls it in
+-- the same statement, because after a failover a worker's connections may lead to different servers.
 create function is_serving(own text) returns boolean ${READS} as $$ begin
   if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
   if (select restore_time from store where is_one) is not null then raise 'it is restoring a backup' using errcode = '55000'; end if;
@@ -663,8 +662,8 @@ create function is_serving(own text) returns boolean ${READS} as $$ begin
   return true;
 end $$;
 
--- For each actor, an index from which a stream can start: no committed step of the actor is above it, and every later
--- step is.
+-- Returns, for each actor, a commit index from which to start a stream. All committed steps of the actor are at or
+-- below that index, and all future steps will be above it.
 create function positions(names text[], homes smallint[]) returns table (place bigint, "position" bigint) ${READS} as $$ begin
   return query
     select n.place, greatest((select floor from store where is_one), p.purged_index,
@@ -673,7 +672,7 @@ create function positions(names text[], homes smallint[]) returns table (place b
     from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition);
 end $$;
 
--- undelivered is the number of the actor's dead letters, and oldest has the first of them as a JSON list.
+-- Reads actors for clients. undelivered counts an actor's dead letters, and oldest lists the oldest ones as JSON.
 create function read_actors(names text[], homes smallint[], most int, most_characters int) returns table (
   "position" bigint, index bigint, since_ms bigint, view text, details text, undelivered bigint, oldest text
 ) ${READS} as $$
@@ -714,8 +713,8 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) ${REA
     order by w.place;
 end $$;
 
--- The next steps of the streams, in their order: at most 100 and about a megabyte for each. A stream that began before
--- the database lost commits sees a gap, and ends.
+-- Returns the next steps of each stream, up to 100 steps or about 1 MB each. If the database has lost commits since a
+-- stream began, the column before shows a gap, which ends that stream.
 create function next_steps(names text[], cursors bigint[])
 returns table (place bigint, index bigint, before bigint, view text, emitted text) ${READS} as $$
 declare
@@ -737,7 +736,7 @@ end $$;
 `;
 
 const VIEWS = String.raw`
--- jsonb holds neither U+0000 nor half of a surrogate pair. They become U+FFFD. Any other value that it refuses becomes null.
+-- Converts text to jsonb. U+0000 and lone surrogates, which jsonb rejects, become U+FFFD. Other errors give null.
 create function as_jsonb(given text) returns jsonb language plpgsql immutable strict as $$ begin
   return given::jsonb;
 exception when data_exception or program_limit_exceeded then
@@ -773,9 +772,9 @@ create view waiting_events as
   from outbox, as_jsonb(message) sent;
 `;
 
-/** The interface for applications. Its limits are those of HTTP. */
+/** The SQL function `send`, with which applications send events to actors. It has the same limits as the HTTP API. */
 const SEND = String.raw`
--- The same as partitionOf in rows.ts: FNV-1a of the name's UTF-16 code units, and the finalizer of MurmurHash3.
+-- Must match partitionOf in rows.ts: FNV-1a over the name's UTF-16 code units, then the MurmurHash3 finalizer.
 create function partition_of(name text) returns smallint language plpgsql immutable strict as $$
 declare
   bytes constant bytea := convert_to(name, 'UTF8');
@@ -804,14 +803,14 @@ begin
   return (hash # (hash >> 16)) & 255;
 end $$;
 
--- Puts an event into the outbox, within the caller's transaction. It reads no table and locks no row, so it neither
--- waits for workers nor holds them up. The receiver's owner validates the event, and looks its key up.
+-- Adds an event to the outbox, inside the caller's transaction. It reads no table and locks no row, so it never blocks
+-- or waits for a worker. The worker that owns the receiver validates and deduplicates the event later.
 create function send(type text, id text, event jsonb, idempotency_key text default null) returns void
 language plpgsql security definer set search_path = $schema, pg_temp as $$
 declare
   name constant text := replace(replace(type, '%', '%25'), '/', '%2F') || '/' || id;
   message_id constant text := gen_random_uuid();
-  -- Readers of dead letters expect an object with a type.
+  -- Wrap a malformed event, because the code that displays dead letters expects an object with a type.
   body constant text := case when jsonb_typeof(event -> 'type') = 'string' then event
     else jsonb_build_object('type', '', 'malformed', event) end;
   problem constant text := case

@@ -24,7 +24,7 @@ const LONGEST_PAUSE_MS = 200;
 export class Session {
   readonly id: string;
   readonly database: Database;
-  /** `Database.query` and `Database.read`, for statements that must read from the server that has granted the lease. */
+  /** Like `Database.query` and `Database.read`, but they fail on any server except the one that granted the lease. */
   readonly query: Query;
   readonly read: Query;
   /** Timers that are cleared when the session closes. */
@@ -48,8 +48,8 @@ export class Session {
   }
 
   /**
-   * Whether the lease still holds, which it may after the session has closed. The worker starts timing the lease before
-   * the database does, so the lease always expires on the worker first.
+   * Whether the lease is still valid, which it can be even after the session has closed. The worker starts timing the
+   * lease before the database does, so the lease always expires on the worker first.
    */
   get leaseHolds(): boolean {
     return monotonicMs() < this.#leaseEndMs;

@@ -3,25 +3,22 @@ import type { DeltaPiece, TextDelta } from '../../../machines/durable/changes.ts
 import { composeDeltas, measureDelta } from '../../protocol/delta.ts';
 
 /**
- * The views in the table `steps`. A step holds its whole view, or the delta from the whole view of an earlier step, its
- * base. The SQL function `apply_delta` rebuilds it. PostgreSQL cannot count UTF-16 code units, so these deltas count the
- * bytes of UTF-8, and have a checksum that SQL can compute.
+ * This file delta-encodes the views (client-visible actor states) in the table `steps`. A step stores either its full
+ * view, or a delta from an earlier full view, called its base. The SQL function `apply_delta` decodes it. Offsets are
+ * in UTF-8 bytes, because PostgreSQL cannot count UTF-16 code units.
  */
 
-/** The step that the next views of an actor can rest on. Only the cache has it, so the first step after a load is whole. */
+/** The step from which an actor's next views are delta-encoded. It is only cached, so a load starts a new base. */
 export type Base = {
   readonly index: number;
   readonly number: number;
-  /** Leads from the base to the present view; null if they are the same. Each character of a literal stands for a byte. */
+  /** The delta from the base to the current view, or null if equal. Its literals hold one character per byte. */
   readonly delta: TextDelta | null;
-  /** The total length of the deltas that have been stored for this base. */
+  /** The total size of the deltas stored for this base. Once it reaches the view's size, a new base is written. */
   readonly weight: number;
 };
 
-/**
- * Follows a step with a delta.
- * @param before the view before the step
- */
+/** Adds one step's delta to the accumulated delta of a base. `before` is the actor's view before that step. */
 export function extendBase(
   base: Base,
   before: string,
@@ -32,7 +29,7 @@ export function extendBase(
   return { index: base.index, number: base.number, delta, weight: base.weight + measureDelta(delta) };
 }
 
-/** Returns the argument with which `apply_delta` makes `view` of the base. */
+/** Serializes a delta for the SQL function `apply_delta`, with a checksum of the resulting `view`. */
 export function formatDelta([, pieces]: TextDelta, view: string): string {
   const checksum = createHash('sha256').update(view).digest('hex').slice(0, 8);
   const toUtf8 = (piece: DeltaPiece) =>

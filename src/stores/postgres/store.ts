@@ -138,12 +138,12 @@ export class PostgresStore implements ActorStore {
   #tail: Promise<void> = Promise.resolve();
   #timers = new DueTimers<readonly [dueMs: number, name: string]>();
   #onScan: Parameters<ActorStore['scan']>[0] = () => {};
-  /** The outbox messages that the latest fetch has counted. The next fetch or read marks them in the database. */
+  /** The outbox messages counted but not yet marked as such in the database. The next query does that. */
   readonly #unmarked: { readonly id: string; readonly epoch: number }[] = [];
   #isFetchDue = false;
   readonly #messageReads: MessageRead[] = [];
   #adoptions = 0;
-  /** Gives each repeated `find` a timer of its own. */
+  /** A counter that gives each retry of `find` a unique timer name. */
   #retries = 0;
   /** The clients whose highest request number has yet to be loaded from the database, by client id. */
   readonly #unreadClients = new Map<string, KnownNumbers>();
@@ -255,7 +255,7 @@ export class PostgresStore implements ActorStore {
       batch.changes.push(change);
       batch.callbacks.push(done);
       batch.bytes += bytesOf(change);
-      // A discard ends its batch, so that it cannot remove a dead letter that a later change keeps.
+      // Close the batch after a discard. Otherwise the discard could delete a dead letter that a later change adds.
       if (change.discarded !== undefined) batch.bytes = Number.POSITIVE_INFINITY;
     }
   }
@@ -356,7 +356,7 @@ export class PostgresStore implements ActorStore {
     });
   }
 
-  /** Answers the queued reads of messages with one query. Reads that do not fit into its result are queued again. */
+  /** Serves all queued outbox reads with one query. Reads that do not fit in its result are queued again. */
   async #readMessages(): Promise<void> {
     const reads = this.#messageReads.splice(0);
     const rows = await this.#rows<{ messages: string }>('read_messages', [
@@ -378,7 +378,7 @@ export class PostgresStore implements ActorStore {
     }
   }
 
-  /** The arguments of the SQL function `mark_messages`. */
+  /** Empties `#unmarked`, and returns its ids and epochs as arguments for the SQL function `mark_messages`. */
   #takeMarks(): readonly [ids: string[], epochs: number[]] {
     const marks = this.#unmarked.splice(0);
     return [marks.map(({ id }) => id), marks.map(({ epoch }) => epoch)];

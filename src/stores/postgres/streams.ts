@@ -60,7 +60,7 @@ export class StepStreams {
     this.#keepAliveAfter(keepAliveMs);
   }
 
-  /** @see ActorService.watch */
+  /** Prepares a stream of an actor's steps after the commit index `after`. Throws 410 if they are no longer stored. */
   async prepare(type: string, id: string, after: number | null): Promise<PreparedStream> {
     const name = nameOf(type, id);
     const [check] = await this.#check([{ name, index: after ?? 0 }]).catch(asUnavailable);
@@ -123,7 +123,7 @@ export class StepStreams {
   #pollAfter(delayMs: number): void {
     const poll = async () => {
       const beganMs = monotonicMs();
-      // Without a lease, the worker may be reading from a replaced server. Clients resume their streams elsewhere.
+      // Without a lease, this worker could be reading from a stale server. End streams, so clients resume elsewhere.
       if (!this.#worker.mayRead) for (const stream of this.#all()) this.#end(stream);
       if (this.size > 0) {
         const text = 'select sum(last_index)::text as mark from $schema.sessions';

@@ -35,7 +35,7 @@ export type Topology = {
    * commits in these ranges.
    */
   readonly skipped: readonly (readonly [first: number, end: number])[];
-  /** The distinct sets of machines that the live workers run. */
+  /** The distinct code versions that the live workers run, each as a list of machine fingerprints. */
   readonly codes: readonly Code[];
   readonly sessions: readonly {
     readonly session: string;
@@ -51,11 +51,11 @@ export type Topology = {
 };
 
 export type WorkerOptions = Pick<OwnerHost, 'types' | 'executor' | 'maxPromises' | 'measure' | 'notify'> & {
-  /** The longest wait for running promises before their partitions move. */
+  /** The maximum time to wait for running promises before their partitions move to another worker. */
   readonly stopTimeoutMs: number;
   /**
-   * Resolves to the address at which other workers reach this one, once its ports are bound and the schema is prepared.
-   * The worker joins the cluster only then. Resolves to null if the worker stops before.
+   * Resolves to the address at which other workers can reach this one, once its ports are bound and the schema is
+   * ready. The worker joins the cluster only then. Resolves to null if the worker stops first.
    */
   readonly address: Promise<string | null>;
   readonly id: string;
@@ -102,7 +102,7 @@ const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** A database outage is logged as a warning only after SQL statements have been failing for this long. */
 const OUTAGE_MS = 500;
 
-/** How long a read waits for a lease while the database answers. A worker that has lost one joins again sooner. */
+/** How long a read waits for this worker to get a lease. While the database is up, rejoining takes less time. */
 const LEASE_WAIT = { totalMs: 2 * LONGEST_TICK_MS, pollMs: 10 } as const;
 
 const stepper = createStepper(ownershipMachine);
@@ -131,8 +131,8 @@ export class Worker {
   readonly #stopped = new ReplaySubject<void>(1);
   #ownership: Ownership | null = null;
   /**
-   * The session whose lease covers the reads of clients. It outlasts `#ownership`, so a worker that has handed over its
-   * partitions still answers while it shuts down. The next attempt to join gives the lease up.
+   * The session whose lease makes client reads safe. It outlives `#ownership`, so that a worker can still serve reads
+   * during shutdown, after handing over its partitions. It is cleared when the worker tries to rejoin.
    */
   #reader: Session | null = null;
   /**
@@ -145,7 +145,7 @@ export class Worker {
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #isAwake = false;
   #isLeaving = false;
-  /** When this worker began to wait for the promises of partitions that it gives up; null while it does not. */
+  /** The time at which this worker began waiting for running promises before a handover; null if it is not waiting. */
   #windingDownMs: number | null = null;
   #codes: readonly Code[] = [];
   #skipped: Topology['skipped'] = [];
@@ -168,14 +168,14 @@ export class Worker {
     return this.#ownership?.session.leaseHolds === true;
   }
 
-  /** Whether a read of a client may begin now. */
+  /** Whether this worker holds a lease, and may therefore serve client reads. */
   get mayRead(): boolean {
     return this.#reader?.leaseHolds === true;
   }
 
   /**
-   * Returns the session under which a read of a client may begin now. While its lease holds, no later server has
-   * acknowledged a write or answered a read. So the server that has granted the lease has the current state.
+   * Waits briefly for a valid lease, and returns its session. A new database server serves nothing until all old leases
+   * have expired, so the server that granted this lease still has the latest state.
    * @throws HttpError 503 if the worker has no lease
    */
   async requireLease(): Promise<Session> {
@@ -189,12 +189,12 @@ export class Worker {
   }
 
   /**
-   * Runs a SELECT for a client. Its result is linearizable.
-   * @throws HttpError 503 if the worker has no lease, and DatabaseFailure
+   * Runs a linearizable SELECT for a client.
+   * @throws HttpError 503 if the worker has no lease, or DatabaseFailure if the statement fails
    */
   readonly read: Query = async (text, values) => {
     const session = await this.requireLease();
-    // A join may overtake the statement, and end its lease. The next lease then covers a second attempt.
+    // If the worker has rejoined in the meantime, the statement failed because of the old lease. Retry with the new.
     return session
       .read<never>(text, values)
       .catch((error) => (session === this.#reader ? Promise.reject(error) : this.read(text, values)));
@@ -208,7 +208,7 @@ export class Worker {
     return this.#chart.snapshot.context.isStopping;
   }
 
-  /** @see OwnerHost.hasOtherCode */
+  /** Reports whether another worker runs a different machine for this actor type, as in a rolling deploy. */
   readonly hasOtherCode = (type: string): boolean => differsIn(type, this.#code, this.#codes);
 
   /** Reports whether this worker currently owns the named actor and accepts requests for it. */
@@ -243,7 +243,7 @@ export class Worker {
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
   }
 
-  /** Stops the worker for good. `reason` tells the operator what to do. */
+  /** Stops the worker permanently. `reason` tells the operator what to do. */
   fail(reason: string): void {
     if (this.failure !== null) return;
     this.failure = reason;
@@ -252,8 +252,8 @@ export class Worker {
   }
 
   /**
-   * Lets the promises of actors that will move finish, while this worker still serves them.
-   * @returns whether some still run, and the stop timeout is not over
+   * Starts no new promises for the actors that will move to another worker, and lets their running ones finish.
+   * @returns true while some of those promises are running and the stop timeout has not expired
    */
   #awaitsPromises(isLeaving: (name: string) => boolean): boolean {
     this.#windingDownMs ??= monotonicMs();
@@ -261,7 +261,7 @@ export class Worker {
     return isRunning && monotonicMs() < this.#windingDownMs + this.#options.stopTimeoutMs;
   }
 
-  /** Prepares to give up the partitions above this worker's share. Returns whether their promises still run. */
+  /** Prepares to release the partitions beyond this worker's fair share. Returns true while their promises run. */
   #windDownSurplus(share: number): boolean {
     if (this.#isLeaving) return !this.isStopping;
     const surplus = new Set(this.#chart.snapshot.context.held.slice(share).map(([partition]) => partition));
@@ -532,7 +532,7 @@ export class Worker {
   }
 }
 
-/** Returns how many of the waiting actors get a turn now. It is 0 to wait for the in-flight commit to finish. */
+/** Returns how many of the waiting actors should run now. 0 means: wait for the in-flight commit to finish. */
 function countTurns(queued: number, isCommitting: boolean): number {
   // While a commit is in flight, wait for more steps unless enough are queued. Each batch has a fixed cost, and a new
   // batch could not be committed yet anyway.

@@ -5,18 +5,20 @@ import { counted, formatBytes, formatNumber } from '../../util/format.ts';
 
 /** The progress of a follower that is more than a second behind its leader. */
 export type CatchUp = {
-  /** The size of the log entries that the follower lacks, besides the snapshot. */
+  /** The size of the log entries that the follower still needs, not counting any snapshot. */
   readonly logBytes: number;
   /** How much of a snapshot the leader has sent; null while the follower receives log entries. */
   readonly snapshot: SentSnapshot | null;
-  /** Both rates cover the last few seconds. */
+  /** The rate at which the follower receives data. Like the cluster's write rate below, it covers a few seconds. */
   readonly receivedBytesPerSecond: number;
   readonly writtenBytesPerSecond: number;
-  /** The follower receives less than the cluster writes, or it needs almost all log that the leader can keep. */
+  /**
+   * True if the follower receives less than the cluster writes, or lags by nearly all the log that the leader keeps.
+   */
   readonly isTooSlow: boolean;
 };
 
-/** What a leader knows about one follower. */
+/** How far one follower is behind, as measured by the leader. */
 export type FollowerLag = {
   readonly id: string;
   /** The number of committed entries that the follower lacks. */
@@ -26,7 +28,7 @@ export type FollowerLag = {
 
 type Sample = {
   readonly atMs: number;
-  /** The follower continues with the log after this index: its match index, or the index of its snapshot. */
+  /** The log index after which the follower needs entries: its match index, or the index of the snapshot being sent. */
   readonly position: number;
   readonly isSnapshot: boolean;
   readonly writtenBytes: number;
@@ -34,14 +36,14 @@ type Sample = {
   readonly snapshotBytes: number;
 };
 
-/** The rates are averages over this many samples. A follower counts as too slow only after all of them. */
+/** The number of samples over which rates are averaged. A follower's rate is judged only once it has this many. */
 const SAMPLES = 6;
-/** A follower that needs this share of the retained log will probably have to start again. */
+/** A follower counts as too slow if it lags by this fraction of the log that the leader can retain. */
 const RETAINED_SHARE = 0.8;
 
-/** Measures on the leader how far each follower is behind, and whether it gains on the log. */
+/** Runs on the leader, and measures how far each follower is behind and whether it is catching up. */
 export class LagMeter {
-  /** The size of all entries that this node has applied. */
+  /** The total size of all log entries that this node has applied. */
   #writtenBytes = 0;
   #commitIndex = 0;
   #samples = new Map<string, readonly Sample[]>();
@@ -51,9 +53,9 @@ export class LagMeter {
   }
 
   /**
-   * Takes a sample. Call it about once a second.
-   * @param reachable the followers that answer. Only they can be catching up
-   * @returns nothing on a node that does not lead
+   * Takes a sample of each follower's lag. Call it about once a second.
+   * @param reachable the followers that respond. Only these can count as catching up
+   * @returns one entry per follower, or an empty list if this node is not the leader
    */
   measure(
     context: RaftContext,
@@ -117,7 +119,7 @@ function ratesOf(samples: readonly Sample[]) {
   };
 }
 
-/** One line for the log and the console. */
+/** Describes a follower's catch-up progress in one line, for the log and the web console. */
 export function describeCatchUp(node: string, lagEntries: number, catchUp: CatchUp): string {
   const { snapshot, logBytes, isTooSlow } = catchUp;
   const received = `${formatBytes(catchUp.receivedBytesPerSecond)}/s`;

@@ -9,13 +9,13 @@ import type { DiskWatch } from '../disk-watch.ts';
 /** The size of a node's files before and after a compaction. */
 export type Compaction = { readonly beforeBytes: number; readonly afterBytes: number };
 
-/** A follower starts a checkpoint only with a message of its leader. It waits for so long. */
+/** How long to wait for a checkpoint to start. A follower can start one only when it hears from its leader. */
 const LEADER_MS = 10_000;
 const POLL_MS = 20;
 
 /**
- * Frees the disk space of deleted data. A deletion is only an entry of the log at first. The next checkpoint makes the
- * old records garbage, and their pages can be reused when the database has dropped them.
+ * Reclaims the disk space of deleted data. A deletion first only adds a log entry. The next checkpoint marks the old
+ * records as garbage, and their space is reusable once the storage engine has dropped them.
  */
 export class Compactor {
   readonly #replica: RaftReplica;
@@ -30,7 +30,7 @@ export class Compactor {
     this.#watch = watch;
   }
 
-  /** Call it about once a second. A full disk takes no writes, so no checkpoint would become due by itself. */
+  /** Forces a checkpoint if the disk is full, because no writes arrive then to trigger one. Call it every second. */
   tick(): void {
     if (!this.#watch.use.isFull || this.#isReclaiming || this.#hasCheckpointAt(this.#context.commitIndex))
       return;
@@ -41,8 +41,8 @@ export class Compactor {
   }
 
   /**
-   * Returns the space of all deleted data to the file system. The node serves requests meanwhile.
-   * @throws HttpError 503 without a leader; 409 if the copy of the database fails, for example for lack of space
+   * Returns the space of all deleted data to the file system. The node keeps serving requests meanwhile.
+   * @throws HttpError 503 without a leader; 409 if rewriting the database file fails, for example for lack of space
    */
   async compact(): Promise<Compaction> {
     const beforeBytes = this.#space.measure().fileBytes;
@@ -58,7 +58,7 @@ export class Compactor {
     this.#isStopped = true;
   }
 
-  /** @returns false if no checkpoint could be taken */
+  /** Takes a checkpoint, and then drops the garbage records. Returns false if no checkpoint could be taken. */
   async #reclaim(): Promise<boolean> {
     const { commitIndex } = this.#context;
     let endMs = monotonicMs() + LEADER_MS;

@@ -5,19 +5,19 @@ import { monotonicMs, pause } from '../../host/clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import type { HealthMonitor } from './health.ts';
 
-/** How long `init` waits for the first members, and then for their election. */
+/** How long `init` waits for the initial members to respond, and then again for them to elect a leader. */
 const INIT_MS = 8000;
 const POLL_MS = 50;
 
 /**
- * Keeps a node with an empty log from founding a cluster until an operator asks for it (decision 0029). Such a node
- * cannot tell a first start from the loss of its directory. It ignores the answers to its pre-votes, which Raft takes for
- * lost messages, so it never becomes a candidate.
+ * Stops a node with an empty log from bootstrapping a cluster until an operator runs `admin init` (decision 0029). Such
+ * a node cannot tell a first start from a lost data directory. To block elections, this class drops the responses to
+ * the node's pre-votes, which Raft treats as lost messages.
  */
 export class Founding {
   readonly #replica: RaftReplica;
   readonly #health: HealthMonitor;
-  /** The node may found a cluster until this time. */
+  /** The monotonic time until which this node may bootstrap a cluster. */
   #allowedUntilMs: number;
 
   constructor(replica: RaftReplica, health: HealthMonitor, isManual: boolean) {
@@ -26,16 +26,16 @@ export class Founding {
     this.#allowedUntilMs = isManual ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
   }
 
-  /** The messages that may reach Raft. */
+  /** Filters incoming messages: drops pre-vote responses while this node may not bootstrap a cluster. */
   admit(messages: readonly NodeMessage[]): readonly NodeMessage[] {
     if (this.#hasLog || monotonicMs() < this.#allowedUntilMs) return messages;
     return messages.filter(({ type }) => type !== 'prevote.response');
   }
 
   /**
-   * Founds the cluster if all its first members answer, and none has a log.
-   * @returns false if the cluster existed already
-   * @throws HttpError 503 if a first member does not answer, or no leader is elected
+   * Bootstraps the cluster if all its initial members respond and none of them has a log.
+   * @returns false if the cluster already exists
+   * @throws HttpError 503 if an initial member does not respond, or no leader is elected
    */
   async init(): Promise<boolean> {
     const { peers, membership } = this.#replica.raft.snapshot.context;

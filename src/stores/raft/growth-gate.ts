@@ -6,9 +6,9 @@ import type { Timers } from '../../runtime/ports.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
 import { describeFullDisk } from '../disk-watch.ts';
 
-/** A write can take this many times its size: in the log, in the state, and in the history of an actor. */
+/** The assumed write amplification: a write is stored in the log, in the state, and in the actor's history. */
 const AMPLIFICATION = 3;
-/** A small event can lead to a large context. So a request for an actor counts as at least this large. */
+/** The minimum size assumed for a request to an actor, because a small event can produce a large context. */
 const MIN_STEP_BYTES = 64 * 1024;
 const POLL_MS = 5;
 const MAX_WAIT_MS = 5000;
@@ -25,7 +25,7 @@ const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>([
   'resume',
 ]);
 
-/** The member with the least room on its disk. */
+/** The cluster member with the least free disk space. */
 export type FullestDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {
   readonly sinceMs: number;
@@ -34,28 +34,28 @@ type Waiting = {
   readonly done: (answer: Answer) => void;
 };
 
-/** Whether an operation can make the data larger. */
+/** Whether an operation can increase the size of the stored data. */
 export function canGrow(op: ClientOperation): boolean {
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }
 
 type GrowthGateHost = {
   readonly timers: Timers;
-  /** Null if no disk is known, or the node has failed. */
+  /** Returns the member with the least free disk space. Null if no disk usage is known, or this node has failed. */
   fullestDisk(): FullestDisk | null;
   snapshots(): Snapshots;
 };
 
 /**
- * Refuses requests that make the data larger while the disk of any member is full, as etcd does: all members store the
- * same data. A write takes most of its space only with the next checkpoint. So shortly before a disk is full, requests
- * wait for each other and for checkpoints. Otherwise the writes under way could use up the reserve.
+ * Rejects requests that add data while any member's disk is full, as etcd does, since all members store the same data.
+ * A write uses most of its space only at the next checkpoint. So when a disk is nearly full, requests wait for earlier
+ * ones and for checkpoints. Otherwise the writes in flight could use up the reserved space.
  */
 export class GrowthGate {
   readonly #host: GrowthGateHost;
   readonly #waiting: Waiting[] = [];
   #openBytes = 0;
-  /** The size of the applied entries that the checkpoint under way contains. */
+  /** The size of the log entries that the checkpoint in progress covers. */
   #checkpointingBytes = 0;
   /** The size of the entries that were applied since the latest checkpoint began. */
   #appliedBytes = 0;
@@ -65,14 +65,14 @@ export class GrowthGate {
     this.#host = host;
   }
 
-  /** Calls `run`, in the order of these calls, or calls `done` with a refusal. */
+  /** Queues a request that adds data. Calls `run` in FIFO order if there is space, or else `done` with an error. */
   admit(op: ClientOperation, bytes: number, run: Waiting['run'], done: Waiting['done']): void {
     const counted = isForOwner(op) ? Math.max(bytes, MIN_STEP_BYTES) : bytes;
     this.#waiting.push({ sinceMs: monotonicMs(), bytes: counted, run, done });
     if (this.#waiting.length === 1) this.advance();
   }
 
-  /** Whether the steps of actors must wait. Timers, invocations and other actors cause them without a request. */
+  /** Whether actor steps must wait for disk space. Steps from timers, invocations and messages bypass `admit`. */
   get lacksSpace(): boolean {
     const disk = this.#host.fullestDisk()?.disk;
     if (disk === undefined) return false;
@@ -88,7 +88,7 @@ export class GrowthGate {
     this.#appliedBytes = appliedBytes;
   }
 
-  /** Starts or refuses the waiting requests that need not wait any longer. */
+  /** Starts or rejects the queued requests in order, until one has to wait for disk space. */
   advance(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { sinceMs, bytes, run, done } = next;
@@ -115,7 +115,7 @@ export class GrowthGate {
     return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > roomBytes;
   }
 
-  /** The size of the applied entries that are in no durable checkpoint yet. */
+  /** The size of the applied log entries that no durable checkpoint covers yet. */
   get #unwrittenBytes(): number {
     const { checkpointing, appliedBytes } = this.#host.snapshots();
     return appliedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes);

@@ -14,7 +14,7 @@ import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import type { FullestDisk } from './growth-gate.ts';
 
-/** One member in the answer of `GET /status`. A field is null while this node has no recent report with it. */
+/** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
 export type MemberHealth = {
   readonly id: string;
   readonly role: 'leader' | 'follower' | 'learner';
@@ -25,23 +25,23 @@ export type MemberHealth = {
   readonly appliedIndex: number | null;
   /** The number of committed entries that the member lacks, as the leader knows it. */
   readonly lagEntries: number | null;
-  /** Null for a member that keeps up. */
+  /** The member's catch-up progress, or null if it is not lagging. */
   readonly catchUp: CatchUp | null;
   readonly disk: DiskUse | null;
 };
 
-/** The answer of `GET /status`: the cluster as one node sees it, also without a leader. */
+/** The response of `GET /status`: the cluster's health as one node sees it. It is available even without a leader. */
 export type ClusterHealth = {
   readonly node: string;
   readonly leader: string | null;
   readonly term: number;
   readonly members: readonly MemberHealth[];
-  /** What needs the attention of an operator, one sentence each. */
+  /** The problems that need an operator's attention, as one message each. */
   readonly warnings: readonly string[];
 };
 
 const count = v.pipe(v.number(), v.finite());
-/** What each member tells the others about itself. Only the leader has `followers`. */
+/** The health report that each member sends to the others. `followers` is empty except in the leader's report. */
 const REPORT = v.object({
   version: v.string(),
   appliedIndex: count,
@@ -79,29 +79,29 @@ const MESSAGE_START = '{"report":';
 
 /** The interval between two calls of `HealthMonitor.tick`. */
 export const REPORT_MS = 1000;
-/** An older report does not count. */
+/** A member's health report is ignored once it is this old, and the member then counts as unreachable. */
 const STALE_MS = 5000;
-/** The interval between two log lines about one follower that catches up. */
+/** The interval at which the progress of a lagging follower is logged. */
 const PROGRESS_MS = 5000;
 
 export type HealthHost = {
   readonly id: string;
   readonly replica: RaftReplica;
   readonly transport: PeerTransport;
-  /** Null for a node without a data directory. */
+  /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
   notify(notice: Notice): void;
 };
 
 /**
- * Collects the health of all members. Each member sends a report to the others once a second, beside the messages of
- * Raft. No decision of Raft depends on a report.
+ * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
+ * as Raft. Raft itself does not use the reports.
  */
 export class HealthMonitor {
   readonly #host: HealthHost;
   readonly #meter = new LagMeter();
   readonly #reports = new Map<string, { readonly report: Report; readonly heardMs: number }>();
-  /** The followers whose catch-up is in the log, with the time and the kind of the latest line. */
+  /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
   readonly #logged = new Map<string, { readonly atMs: number; readonly isTooSlow: boolean }>();
   readonly #version = packageVersion();
   #followers: Report['followers'] = [];
@@ -110,7 +110,7 @@ export class HealthMonitor {
     this.#host = host;
   }
 
-  /** Measures this node, reports to the other members, and logs the progress of followers. */
+  /** Measures this node's health, sends the report to the other members, and logs the progress of lagging followers. */
   tick(): void {
     const { replica } = this.#host;
     const { context } = replica.raft.snapshot;
@@ -121,7 +121,7 @@ export class HealthMonitor {
     this.#logCatchUps();
   }
 
-  /** Counts applied entries. The other members learn at once if these have filled the disk. */
+  /** Counts the size of applied log entries. If they have filled the disk, the other members are told at once. */
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
     const { disk } = this.#host;
@@ -130,7 +130,7 @@ export class HealthMonitor {
     if (disk?.use.isFull !== wasFull) this.#sendReport();
   }
 
-  /** The reachable member with the least room; null if none has a data directory. */
+  /** Returns the reachable member with the least free disk space, or null if no member has a data directory. */
   fullestDisk(): FullestDisk | null {
     const { id: self, replica, disk: own } = this.#host;
     let fullest = own && { id: self, disk: own.use };
@@ -141,12 +141,12 @@ export class HealthMonitor {
     return fullest;
   }
 
-  /** Whether a member has any log entries; null if it does not answer. */
+  /** Reports whether a member has any log entries. Returns null if it has sent no recent health report. */
   hasLog(node: string): boolean | null {
     return this.#reportOf(node)?.hasLog ?? null;
   }
 
-  /** Takes the reports out of the lines that a peer has sent, and returns the other lines. */
+  /** Extracts and stores the health reports from a peer's incoming lines, and returns the remaining lines. */
   takeReports(lines: readonly Line[], from: string): readonly Line[] {
     if (!lines.some(isReport)) return lines;
     const message = v.safeParse(MESSAGE, parseJson(lines.findLast(isReport)?.text ?? ''));
@@ -221,7 +221,7 @@ export class HealthMonitor {
       if (isConnected && peers.includes(id)) transport.send(id, text);
   }
 
-  /** The leader logs the progress of each follower, and a follower logs its own. */
+  /** Logs the progress of lagging followers. The leader logs all of them, and a follower only itself. */
   #logCatchUps(): void {
     const { id: self, replica, notify } = this.#host;
     const leads = replica.raft.snapshot.context.leader === self;

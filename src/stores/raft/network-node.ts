@@ -35,10 +35,10 @@ export type NetworkNodeOptions = {
   readonly voters: readonly string[];
   /** If true, the node starts outside any cluster and waits for a leader to add it. */
   readonly joins: boolean;
-  /** If true, a node with an empty log founds a cluster only in `init`. */
+  /** If true, a node with an empty log bootstraps a cluster only when `init` is called. */
   readonly isManualInit?: boolean;
   readonly storage: OpenedDisk;
-  /** Null or left out for storage in memory. */
+  /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
   readonly space?: DirectorySpace | null;
   readonly transport: PeerTransport;
   readonly clusterName: string;
@@ -46,7 +46,7 @@ export type NetworkNodeOptions = {
   readonly executor: Executor;
   readonly maxPromises?: number;
   readonly settings: Partial<RaftSettings>;
-  /** The virtual time of a test node. Default: the clocks and timers of the host. */
+  /** The clocks and timers to use. Test nodes pass virtual time. Default: those of the host. */
   readonly clock?: Clock;
 };
 
@@ -168,7 +168,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   async compact(): Promise<Compaction> {
     if (this.#compactor === null) throw notSupported('this node has no data directory');
-    // Only a new checkpoint truncates the log that was kept for a follower, and it needs a new entry.
+    // Append a harmless log entry to force a new checkpoint. Only that truncates log that was kept for a follower.
     const { minute } = this.replica.state.idempotency.clock;
     const { index } = await this.request({ type: 'forget', minute }, 0);
     if (index !== null) await this.reaches(index, REQUEST_MS);

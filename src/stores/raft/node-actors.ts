@@ -66,12 +66,12 @@ export class NodeActors {
     return this.#tables.get(name) === null ? null : this.#tables.history(name, after);
   }
 
-  /** @see ActorService.messages */
+  /** Lists the undelivered messages between actors, sorted by id, starting after the id `after`. */
   messages(after: string | null): Iterable<OutboxMessage> {
     return this.#tables.outbox.list(after);
   }
 
-  /** @see ChangeSource.past */
+  /** Reads an actor's steps after the index `after` from its history. Returns null if some are no longer stored. */
   past(key: string, after: number): Iterable<RecordedChange> | null {
     const history = this.#tables.history(key, after);
     function* changes() {

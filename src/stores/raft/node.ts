@@ -41,8 +41,8 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
 export type ClusterNodeOptions = NodeOptions & {
   readonly types: ActorTypes;
   /**
-   * The random part of this node's epochs; by default `nonce`. Clients see epochs, for example in the keys of
-   * invocations, whereas the `nonce` of the first leader becomes the secret part of the cluster id.
+   * The random part of this node's epoch ids. Default: `nonce`. Servers pass a separate value, because clients can see
+   * epoch ids, whereas the first leader's `nonce` becomes the secret part of the cluster id.
    */
   readonly epochNonce?: number;
 };
@@ -183,7 +183,7 @@ export class ClusterNode implements NodeCore {
     this.#watchRestore();
   }
 
-  /** Only a node with a data directory measures its space. @see OwnerHost.lacksSpace */
+  /** Reports whether a disk is too full for actor steps. Always false here; `NetworkNode` measures real disks. */
   protected lacksSpace(): boolean {
     return false;
   }
@@ -284,7 +284,7 @@ export class ClusterNode implements NodeCore {
   /**
    * Prepares for a graceful shutdown. If this node is the leader, it lets running promises finish, and then transfers
    * leadership to the most up-to-date voter. Calls `done` once, when the transfer has finished or timed out.
-   * @param stopTimeoutMs the longest wait for promises
+   * @param stopTimeoutMs the maximum time to wait for running promises
    */
   handOver(done: () => void, stopTimeoutMs = STOP_TIMEOUT_MS): void {
     const { timers, nowMs } = this.#ports;

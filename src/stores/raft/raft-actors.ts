@@ -40,12 +40,12 @@ import { emit, listen } from '../../runtime/chart-actor.ts';
  */
 const MAX_EARLY = 20_000;
 /**
- * Applying a delta takes time for the whole text. So an entry counts as this share of that text, too. That bounds the
- * work for one message, and for the log after a checkpoint.
+ * A log entry with a delta is charged this fraction of the full text's size, because applying the delta processes the
+ * whole text. This bounds the work per message, and the time to replay the log after a checkpoint.
  */
 const REBUILT_SHARE = 1 / 32;
 
-/** A request, and the wall-clock time by which its step must start. */
+/** A request for an actor, and the wall-clock deadline for starting its step. */
 type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
 
 /** The state that this node keeps while it runs the actors as the leader of one term. */
@@ -136,17 +136,17 @@ export class RaftActors implements ActorHooks {
     else this.#host.timers.set('actor commits', 20, this.#host.wake);
   }
 
-  /** Lets running promises finish before a planned stop. Returns whether some still run. */
+  /** Starts no new promises, so that running ones can finish before a shutdown. Returns true while any still run. */
   windDown(): boolean {
     return this.#ownership?.owner.windDown(() => true) ?? false;
   }
 
-  /** @see Owner.release */
+  /** Prepares for a graceful shutdown, so that it is not counted as a crash of the running invocations. */
   release(): void {
     this.#ownership?.owner.release();
   }
 
-  /** Stops running actors on this node for good, and cancels their running invocations. */
+  /** Permanently stops running actors on this node, and cancels their running invocations. */
   close(): void {
     this.#lead(null);
   }
@@ -294,7 +294,7 @@ export class RaftActors implements ActorHooks {
     };
     const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};
-    /** The actors with an uncommitted new base. Until its commit, the tables still show the weight of the old one. */
+    /** The actors with an uncommitted write that replaces their deltas by a full text. Avoids doing that twice. */
     const rebasing = new Set<string>();
     const propose = (given: ActorChange, done: (index: number) => void) => {
       const { unappended, callbacks } = this.#ownership as Ownership;

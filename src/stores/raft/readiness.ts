@@ -2,12 +2,12 @@ import { pause } from '../../host/clock.ts';
 import { describeCatchUp } from './catch-up.ts';
 import type { ServedNode } from './served-node.ts';
 
-/** A ready node applies an entry within this time after the leader has committed it. */
+/** A node counts as ready only if it applies a committed entry within this time. */
 const MAX_LAG_MS = 500;
 
 /**
- * Checks that a node serves requests, has caught up, and counts for the majority. Another node may then be stopped.
- * @returns the index that the node has reached, or the reason why it is not ready
+ * Checks that a node serves requests, has caught up, and counts towards the quorum, so that another node can safely be
+ * stopped. Returns the log index that the node has reached, or the reason why it is not ready.
  */
 export async function checkReadiness(
   node: ServedNode,
@@ -17,7 +17,7 @@ export async function checkReadiness(
   if (outcome.type === 'error') return { obstacle: outcome.text };
   if (index === null || !(await node.reaches(index, MAX_LAG_MS)))
     return { obstacle: describeLag(node, index) };
-  // A node with a new directory learns that it counts one message after it has the log.
+  // Wait briefly: a node that started with an empty disk gets its vote back one message after it has caught up.
   if (node.status().isRecovering) await pause(MAX_LAG_MS / 2);
   if (node.status().isRecovering) return { obstacle: `${node.id} does not vote until it has the whole log` };
   return { index };

@@ -46,7 +46,7 @@ export type NodeStatus = {
   readonly restoredAt: number;
   /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
-  /** True while the node does not vote, because it may have lost log entries (decision 0029). */
+  /** True while the node may not vote, because it may have lost log entries (decision 0029). */
   readonly isRecovering: boolean;
   /**
    * Raft's `matchIndex`: the highest log index known to be replicated on each other member. Empty except on the leader.
@@ -59,14 +59,14 @@ export type NodeStatus = {
 export type Invitation = {
   readonly cluster: string;
   readonly addresses: Addresses;
-  /** The first members, while all of them still vote. No log entry may name them, so a joining one must be told. */
+  /** The cluster's initial members, if all are still voters. A joining node may not find them in any log entry. */
   readonly founders?: readonly string[];
 };
 
 /** The interface of a running Raft node that the HTTP routes use. */
 export type ServedNode = {
   readonly id: string;
-  /** See `ClusterIdentity`. Only nodes and operators learn its random part. */
+  /** The cluster id. Its random suffix is a secret that clients never see. */
   readonly clusterId: string;
   /** The number of client requests in flight. */
   readonly openRequests: number;
@@ -95,9 +95,9 @@ export type ServedNode = {
   readonly notices: Observable<Notice>;
   status(): NodeStatus;
   health(): ClusterHealth;
-  /** @see Founding.init */
+  /** Bootstraps a cluster whose nodes are waiting for `actorum admin init`. Returns false if it already exists. */
   init(): Promise<boolean>;
-  /** @see Compactor.compact */
+  /** Returns the disk space of deleted data to the file system, and reports the file sizes before and after. */
   compact(): Promise<Compaction>;
   /** Emits the duration of each disk sync, in milliseconds. */
   readonly syncs: Observable<number>;
