@@ -80,8 +80,8 @@ class Draft {
   }
 
   /**
-   * Adds an item and the request for the peer's version of it: both or neither. Otherwise large items could fill every
-   * message, and this node would never get what only the peer has.
+   * Adds an item and a request for the peer's version of it, or neither if the message is full. If the request could be
+   * cut off alone, large items could keep this node from ever receiving the peer's version.
    */
   exchange(id: string): void {
     if (!this.ship(id)) return;

@@ -113,8 +113,8 @@ type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
   readonly open: readonly StepItem[];
 };
 /**
- * `before` is the revision of the previous step, or 0. A view that is no string is the delta from the base with the number
- * `base`; null stands for that base itself. No later step rests on an earlier base.
+ * One stored history step. `before` is the revision of the previous step, or 0. `view` is the full text, or a delta
+ * from the base text numbered `base`, or null if it equals that base. `base` never decreases from step to step.
  */
 type StepFields = readonly [
   before: number,
@@ -124,12 +124,12 @@ type StepFields = readonly [
   base: number,
 ];
 type StepItem = readonly [number: number, revision: number, ...StepFields];
-/** An actor as it is read from its own item: `row` lacks the texts that have a base. */
+/** An actor as read from its `actors/` item. In `row`, long texts that are stored separately are empty. */
 type Actor = StoredActor & History & { readonly summary: ActorSummary; readonly texts: Texts };
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
-/** A group of actors that share the same actor type, status, version and state value. */
+/** A group of actors with the same type and the same summary (mainly status, version and state value). */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
@@ -169,7 +169,7 @@ export class ActorTables {
     return { row: joinRow(this.#items, name, actor), index, sinceMs, firstStep, nextStep };
   }
 
-  /** @see dropHeavyDeltas */
+  /** Removes a change's deltas where the actor's stored deltas have outgrown the text, so the text is stored whole. */
   dropHeavyDeltas(change: ActorChange): ActorChange {
     const actor = change.delta && this.#read(change.name);
     return actor ? dropHeavyDeltas(change, actor.texts) : change;
@@ -177,7 +177,7 @@ export class ActorTables {
 
   /**
    * Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages.
-   * @returns the change with its whole row, and without a delta
+   * @returns the same change, with the full row in place of any delta
    */
   apply(change: ActorChange, revision: number): ActorChange {
     const { name, row } = change;
@@ -219,14 +219,14 @@ export class ActorTables {
     return item === undefined ? null : decodeActor(item);
   }
 
-  /** Reads an actor before a change. Its summary stands for its texts, unless it has indexed fields. */
+  /** Reads an actor before changing it. Its long texts are loaded only if the index entries need them. */
   #readForChange(name: string): Actor | null {
     const actor = this.#read(name);
     if (actor?.summary.stamp === undefined) return actor;
     return { ...actor, row: joinRow(this.#items, name, actor) };
   }
 
-  /** Stores the new row of an actor, and its step if it has one. Returns the whole row. */
+  /** Stores an actor's new row, and its history step if the change has one. Returns the row with its full texts. */
   #advance(change: ActorChange, given: ActorRow, before: Actor | null, revision: number): ActorRow {
     const { name, timeMs, emitted, step } = change;
     const written = writeTexts(this.#items, change, given, before, revision);
@@ -241,7 +241,7 @@ export class ActorTables {
       const view = texts.view === null ? row.view : texts.view[1];
       const fields: StepFields = [before?.index ?? 0, cause, view, emitted ?? '[]', presentBase(texts)];
       const trimmed = this.#append(name, history, revision, fields, limit);
-      // Finding the oldest base in use reads a step. For a long history, that happens once for each block.
+      // Delete unused base texts. That needs a read of the oldest step, so a long history does it only once per block.
       if (limit <= BLOCK || blockOf(trimmed.firstStep) > blockOf(history.firstStep))
         texts = trimBases(this.#items, name, texts, this.#findOldestBase(name, trimmed, texts));
       history = trimmed;
@@ -252,7 +252,7 @@ export class ActorTables {
     return row;
   }
 
-  /** Returns the number of the oldest base that the actor or its history needs. */
+  /** Returns the number of the oldest base text that a delta of the actor or of its history still refers to. */
   #findOldestBase(name: string, history: History, texts: Texts): number {
     const present = presentBase(texts);
     if (texts.firstBase === present || history.firstStep === history.nextStep) return present;
@@ -351,7 +351,7 @@ export class ActorTables {
     return this.#listSuffixes(prefixes, after, limit);
   }
 
-  /** Like `ids`, for the actors whose indexed field matches a condition. */
+  /** Like `ids`, but lists only the actors whose indexed field matches `condition`. */
   idsWhere(
     type: string,
     condition: FieldCondition,
@@ -453,9 +453,9 @@ export class ActorTables {
 }
 
 /**
- * Converts a state item to backup records, which hold whole texts. Returns null for index entries, because a restore
- * rebuilds the indexes, and for bases.
- * @param frozen used to look up bases, and the actor that a history block belongs to
+ * Converts an item of the replicated state to backup records, with all deltas resolved to full texts. Returns null for
+ * index entries and base texts, which a restore rebuilds.
+ * @param frozen used to look up base texts, and the actor that a history block belongs to
  */
 export function toBackupRecords(
   name: string,
@@ -543,7 +543,7 @@ function encodeActor({
   ];
 }
 
-/** Returns the number of the first step in the block of this step. */
+/** Returns the number of the first step in the history block that contains `step`. */
 function blockOf(step: number): number {
   return step - (step % BLOCK);
 }

@@ -4,50 +4,50 @@ import { damaged } from '../../storage/storage-error.ts';
 import type { StateItems } from './state-items.ts';
 
 /**
- * The long texts of actors in the replicated state. Such a text is stored as a base and one delta from that base, so a
- * step rewrites only the delta, and a read applies only one. The bases of an actor's view are numbered, because the
- * steps of its history refer to them, too. Its details have one base.
+ * This file delta-encodes the two texts of an actor's row, `view` and `details`, if they are long. A long text is
+ * stored as a full copy (its base) plus one delta, so a step rewrites only the delta. A view can have several numbered
+ * bases, because history steps refer to older ones. `details` has only one base.
  */
 export const BASES = 'bases/';
 export const DETAILS = 'details/';
 
-/** Details up to this length stay in the actor's own item. No history holds them, so a base would save little. */
+/** A `details` text up to this length is stored whole. It is not part of the history, so a delta would save little. */
 const SHORT_DETAILS = 2000;
 
 /**
- * A text that has a base. `delta` is null if the text is the base itself. `weight` is the total length of the deltas
- * that have been stored for this base.
+ * A text stored as a delta from a base text. `delta` is null if the text equals the base. `weight` is the total size of
+ * all deltas written for this base; once it reaches the text's size, a new base is written.
  */
 export type BasedText = readonly [weight: number, delta: TextDelta | null];
 
-/** Where the texts of an actor are. A text that is null here is in the actor's own item. */
+/** How an actor's `view` and `details` are stored: as a delta, or whole in the actor's item if the field is null. */
 export type Texts = {
-  /** The view has the bases with `firstBase <= number < nextBase`. The present view rests on the last one. */
+  /** The view's stored base texts are numbered from `firstBase` to `nextBase - 1`. The current view uses the last. */
   readonly firstBase: number;
   readonly nextBase: number;
   readonly view: BasedText | null;
   readonly details: BasedText | null;
 };
 
-/** A row whose texts may be empty if they have a base. */
+/** An actor's row together with its deltas. In `row`, a text that is stored as a delta may be empty. */
 export type SplitRow = { readonly row: ActorRow; readonly texts: Texts };
 
-/** The part of `StateItems` that reads a text. */
+/** The methods of `StateItems` that are needed to read a base text. */
 export type BaseReader = Pick<StateItems, 'get' | 'reportDamage'>;
 
 type BaseItem = readonly [revision: number, text: string];
-/** A text after a change. `isNewBase` is set if it must be stored as a base. */
+/** An actor's `view` or `details` after a change. `isNewBase` means that it must be stored as a new base text. */
 type NextText = { readonly text: string; readonly based: BasedText | null; readonly isNewBase: boolean };
 
 const NO_TEXTS: Texts = { firstBase: 0, nextBase: 0, view: null, details: null };
 
-/** Returns the row as the actor's own item holds it: without the texts that have a base. */
+/** Returns the row for storing in the actor's item, with the delta-encoded texts replaced by empty strings. */
 export function splitRow({ row, texts }: SplitRow): ActorRow {
   if (texts.view === null && texts.details === null) return row;
   return { ...row, view: texts.view ? '' : row.view, details: texts.details ? '' : row.details };
 }
 
-/** Returns the whole row of an actor. */
+/** Returns an actor's full row, rebuilding its delta-encoded texts from their bases. */
 export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRow): ActorRow {
   if (texts.view === null && texts.details === null) return row;
   return {
@@ -57,15 +57,15 @@ export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRo
   };
 }
 
-/** Returns the view that a delta makes of the base with this number. */
+/** Rebuilds an actor's view by applying `delta` to the base text with the number `base`. */
 export function readView(items: BaseReader, name: string, base: number, delta: TextDelta | null): string {
   return rebuild(items, baseName(name, base), delta);
 }
 
 /**
- * Stores the texts of a change.
- * @param row the new row. Each text for which the change has a delta is ignored
- * @returns the whole row, and where its texts are
+ * Stores an actor's `view` and `details` after a change, writing new base texts where needed.
+ * @param row the new row. Where the change has a delta for a text, the delta is used instead
+ * @returns the full row, and how its texts are stored
  */
 export function writeTexts(
   items: StateItems,
@@ -86,7 +86,7 @@ export function writeTexts(
     const weight = based[0] + (isCounted ? measureDelta(composed) : 0);
     return { text: rebuild(items, base, composed), based: [weight, composed], isNewBase: false };
   };
-  // Only a step adds weight to the view, because only the trimming of steps removes its earlier bases.
+  // Count a view's delta towards a new base only in a history step, because only those steps delete old bases.
   const view = advance('view', baseName(name, old.nextBase - 1), SHORT_TEXT, step !== undefined);
   const details = advance('details', DETAILS + name, SHORT_DETAILS, true);
   if (view.isNewBase) items.add(baseName(name, old.nextBase), [revision, view.text]);
@@ -99,12 +99,12 @@ export function writeTexts(
   };
 }
 
-/** Returns the number of the oldest base that the present view or a later one can rest on. */
+/** Returns the number of the view's current base text or, if it has none, of the next one to be written. */
 export function presentBase({ nextBase, view }: Texts): number {
   return view === null ? nextBase : nextBase - 1;
 }
 
-/** Deletes the bases of the view that have a number below `firstBase`. */
+/** Deletes the view's base texts that are numbered below `firstBase`. */
 export function trimBases(items: StateItems, name: string, texts: Texts, firstBase: number): Texts {
   if (firstBase <= texts.firstBase) return texts;
   for (let base = texts.firstBase; base < firstBase; base += 1) items.set(baseName(name, base), undefined);
@@ -117,8 +117,8 @@ export function deleteTexts(items: StateItems, name: string, texts: Texts): void
 }
 
 /**
- * Removes from a change the delta of each text whose stored deltas outweigh it. That text then becomes a new base.
- * @returns the same object if there is no such text
+ * Removes a text's delta from a change if the deltas stored for its base have outgrown the text. The text is then
+ * stored as a new base. Returns `change` itself if nothing is removed.
  */
 export function dropHeavyDeltas(change: ActorChange, texts: Texts): ActorChange {
   const { row, delta } = change;

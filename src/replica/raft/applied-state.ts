@@ -48,8 +48,8 @@ export class AppliedState {
    */
   readonly #readers = new Map<string, SnapshotReader>();
   /**
-   * Maps each follower to the position of the last new chunk sent to it, and to the number of empty chunks sent since
-   * that chunk was last transmitted. `progress` includes that chunk.
+   * The snapshot transfer to each follower: the position of the last new chunk, the progress including that chunk, and
+   * the number of empty chunks sent since that chunk was last transmitted.
    */
   readonly #sent = new Map<
     string,
@@ -151,7 +151,7 @@ export class AppliedState {
     });
   }
 
-  /** How much of its latest snapshot a follower has been sent; null if it has been sent none. */
+  /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
   sentTo(follower: string): SentSnapshot | null {
     return this.#sent.get(follower)?.progress ?? null;
   }

@@ -28,7 +28,7 @@ type Client = {
   ackedBelow: number;
   /** Maps request numbers to results. The results are kept encoded, because a checkpoint rewrites all of them. */
   readonly results: TransientMap<number, EncodedResult>;
-  /** The records are deleted when the expiry clock has passed this minute. */
+  /** The last minute, on the replicated expiry clock, for which this client's records are kept. */
   lastMinute: number;
   /** True if this client has not been written to the replicated state yet. */
   readonly isNew: boolean;
@@ -43,8 +43,8 @@ type ExpiryItem = readonly [index: number, clientId: string];
 /** The key prefix under which each client's idempotency records are stored. */
 export const REQUESTS = 'once/';
 /**
- * The key prefix of the expiry index, which has one entry for each client: `expiry/MINUTE/ID`. A sweep reads only the
- * entries that are due. The entry of a client that was active meanwhile then moves to its new last minute.
+ * The key prefix of the expiry index, which has one entry per client: `expiry/MINUTE/ID`. A sweep reads only the
+ * entries that are due. If such a client has been active since, its entry moves to the new expiry minute.
  */
 export const EXPIRY = 'expiry/';
 const MINUTE_DIGITS = 9;
@@ -77,8 +77,8 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Applies a new request, or returns the stored result if the request is a retry. A refusal leaves a plain key unused.
-   * `Origins` keeps the forwarded copies of that request from being applied.
+   * Applies a new request, or returns the stored result if the request is a retry. An error is not stored under a key
+   * that the caller chose, so the key can be reused; `Origins` still blocks forwarded duplicates.
    * @param request the request as JSON, without its idempotency key. Reusing a key for a different request is an error.
    */
   apply(
@@ -159,7 +159,7 @@ export class IdempotencyRecords {
       client.ackedBelow = ackedBelow;
       for (const earlier of results.keys()) if (earlier < ackedBelow) drop(earlier);
     }
-    // A plain key has only this result. Buffering thousands of them would stall the node at the next checkpoint.
+    // Write a caller-chosen key at once. It has only one result, and flushing thousands of them would stall the node.
     if (isPlainKey(key)) this.#writeClient(clientId, client);
     else this.#changed.set(clientId, client);
   }
@@ -215,7 +215,7 @@ export class IdempotencyRecords {
   }
 }
 
-/** Returns a function that converts the item of a client to a backup record. */
+/** Returns a function that converts a client's stored idempotency records to a backup record. */
 export function createRecordEncoder(items: FrozenItems): (name: string, item: Json) => ClientRecord {
   const [[, clock] = []] = items.scan(CLOCK);
   const [, minute = 0] = (clock ?? []) as Partial<ClockItem>;
@@ -227,8 +227,8 @@ export function createRecordEncoder(items: FrozenItems): (name: string, item: Js
 }
 
 /**
- * Stores the backup record of a client.
- * @param position differs for all records that are loaded at this index
+ * Restores one client's idempotency records from a backup.
+ * @param position the record's position within the log entry `index`. It makes the expiry index entry unique
  */
 export function loadClientRecord(
   items: StateItems,

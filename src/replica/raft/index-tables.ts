@@ -3,7 +3,7 @@ import { diffEntries, type FieldCondition, fieldPrefix } from '../../protocol/in
 import { sortable } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
-/** The prefix of the items that hold the entries of `meta.indexes`. See `src/protocol/index-entries.ts`. */
+/** The key prefix of the secondary index entries (`meta.indexes`). `src/protocol/index-entries.ts` has their format. */
 export const FIELDS = 'fields/';
 
 const NOTHING = [0, null] as const;
@@ -20,7 +20,7 @@ export function writeIndexEntries(
   for (const entry of added) items.add(FIELDS + sortable(entry), NOTHING);
 }
 
-/** Returns a prefix for each group. The ids of its actors that match the condition follow it. */
+/** Returns one key prefix per actor group. Scanning a prefix yields the ids of the actors that match `condition`. */
 export function listEntryPrefixes(
   type: string,
   condition: FieldCondition,

@@ -45,7 +45,7 @@ export class OutboxTables {
     this.#items = items;
   }
 
-  /** Applies the part of a committed change that concerns messages. */
+  /** Applies a committed change to the outbox: deletes delivered messages, marks dead letters, adds new messages. */
   apply({ name, sent = [], taken = [], kept = [], discarded }: ActorChange, revision: number): void {
     for (const id of taken) this.#remove(id);
     for (const id of kept) {
@@ -64,12 +64,12 @@ export class OutboxTables {
     this.#insert([index, [place, message]]);
   }
 
-  /** Returns the counts of all receivers that have messages. */
+  /** Returns the message counts of each receiver that has messages in the outbox. */
   mailboxes(): readonly MailboxCounts[] {
     return Array.from(this.#items.scan<MailboxItem>(MAILBOXES), ([, item]) => decodeCounts(item));
   }
 
-  /** Lists the messages of all receivers whose ids come after `after`. They are read lazily. */
+  /** Lazily lists all messages in the outbox, sorted by id, starting after the id `after`. */
   *list(after: string | null): Iterable<OutboxMessage> {
     for (const [, [, [, message]]] of this.#items.scan<MessageItem>(OUTBOX, after)) yield message;
   }
@@ -78,7 +78,7 @@ export class OutboxTables {
     return decodeCounts(this.#items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
   }
 
-  /** Returns the oldest messages of one receiver that fit the query. */
+  /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
   read({ to, isUndelivered, after, limit, characters }: MessageQuery): readonly OutboxMessage[] {
     const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
     const prefix = prefixOf(isUndelivered ? UNDELIVERED : WAITING, to);
@@ -140,13 +140,13 @@ export class OutboxTables {
   }
 }
 
-/** Converts an item under `OUTBOX` to its backup record. */
+/** Converts a stored outbox message to a backup record. */
 export function toMessageRecord(item: Json): MessageRecord {
   const [index, [place, message]] = item as MessageItem;
   return { message, index, place };
 }
 
-/** The length comes first, because one name can begin with another and a slash. */
+/** Builds a receiver's key prefix. It includes the name's length, so that `a/b` does not match the keys of `a/b/c`. */
 function prefixOf(index: string, to: string): string {
   return `${index}${to.length}/${sortable(to)}/`;
 }

@@ -147,7 +147,7 @@ export class RaftReplica {
     return peers.length === 0 && membership.voters.length > 0;
   }
 
-  /** @see AppliedState.sentTo */
+  /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
   sentTo(follower: string): SentSnapshot | null {
     return this.#state.sentTo(follower);
   }
@@ -206,7 +206,7 @@ export class RaftReplica {
     return lastIndex(this.raft.snapshot.context.log) > before;
   }
 
-  /** Starts a checkpoint soon: at once on a leader, and with the leader's next message on a follower. */
+  /** Requests a checkpoint. A leader starts it at once, and a follower when it next hears from the leader. */
   requestCheckpoint(): void {
     this.#core.tell({ type: 'checkpoint.requested' });
     this.endTurn();

@@ -120,7 +120,7 @@ export class Requests {
     this.#steps = steps;
   }
 
-  /** @see RequestsSettings.deadlineMs */
+  /** The time after which a request without a result times out. */
   get deadlineMs(): number {
     return this.#settings.deadlineMs;
   }
@@ -207,7 +207,8 @@ export class Requests {
   /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */
   takeResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
     if (!this.#incarnation.includes(incarnation)) return;
-    // A temporary refusal is in no log. It binds only its leader, and a later leader may have got a copy of the request.
+    // Ignore "temporarily unavailable" errors from an old leader. They are not in the log, so a newer leader may still
+    // apply the request.
     const isBinding = ({ outcome }: ForwardedOutcome) =>
       outcome.type !== 'error' || outcome.code !== ERROR.temporarilyUnavailable;
     this.#settle(term >= this.#term ? outcomes : outcomes.filter(isBinding), from, nowMs);

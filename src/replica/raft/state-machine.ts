@@ -65,7 +65,7 @@ export type ActorHooks = {
   onCommit(change: ActorChange, index: number, term: number): void;
   /** Called when a restore from a backup begins, starts to abort, or ends. */
   onRestore(): void;
-  /** Returns null if the outcome is not known yet. The runtime then reports `result` with its outcome later. */
+  /** Reads an actor or the step log. Returns null if the read is asynchronous; its result is then reported later. */
   read(op: ReadActorOperation | StepLogOperation, result: Omit<Result, 'outcome'>): Outcome | null;
 };
 
