@@ -11,7 +11,7 @@ import { describeError, Unstorable } from './values.ts';
  * This file computes the secondary indexes of `meta.indexes`, and decides whether an index is complete.
  *
  * Each row stores its indexed values and a stamp, which identifies the code that computed them. The stores count actors
- * per stamp, so those counts show whether a backfill has finished. There is no separate progress record that a failover,
+ * per stamp, so those counts show whether a backfill has finished. No separate progress record exists that a failover,
  * a rollback or a restore could make wrong. A stamp is a list of these marks:
  *
  * - `@HASH`: the machine version whose context the index functions have read.

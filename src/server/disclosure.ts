@@ -13,7 +13,7 @@ import { failure } from './route-helpers.ts';
  * This file decides what a client may see of an actor. Every snapshot passes through it before it leaves the node. The
  * `authorize` action that a client needs depends on the age of the data, and not on the route:
  *
- * - `read`: the current snapshot (also in the response to a write), its indexed fields, and whether they match a filter.
+ * - `read`: the current snapshot (also in the response to a write), its indexed fields, and matches on them.
  * - `read`: the steps after an index that the client has already seen.
  * - `history`: any other step, and the events that it has emitted.
  * - Never shown: other steps of a deleted actor, and all of its steps once a new actor has the same id.
