@@ -61,8 +61,9 @@ export function currentTask(): Task | undefined {
  * @param supervision the socket to the node and the executor timeout. Set only in an executor process
  */
 export function startWatchdog(supervision: WatchdogData['supervision'] = null): void {
+  if (watchdog !== null || !isMainThread) return;
   const file = builtModuleFile('watchdog');
-  if (watchdog !== null || !isMainThread || !existsSync(file)) return;
+  if (!existsSync(file)) return;
   const { port1, port2: stacks } = new MessageChannel();
   const workerData: WatchdogData = { memory: board.memory, stacks, supervision };
   new Worker(file, { workerData, transferList: [stacks], execArgv: [], env: {} }).unref();

@@ -6,6 +6,7 @@ import type { LastWords } from '../../actors/executor/watchdog.ts';
 import { sleep, yieldToEventLoop } from '../../host/clock.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { builtModuleFile } from '../../host/package.ts';
+import { decodeReport, encodeCommand } from './encoding.ts';
 import {
   type ExecutorSettings,
   type FromExecutor,
@@ -75,7 +76,7 @@ export class ExecutorProcess implements Link {
   }
 
   send(commands: Parameters<Link['send']>[0]): void {
-    this.post({ type: 'commands', commands });
+    this.post({ type: 'commands', commands: commands.map(encodeCommand) });
   }
 
   post(message: ToExecutor): void {
@@ -111,7 +112,7 @@ export class ExecutorProcess implements Link {
 
   #receive(message: FromExecutor): void {
     if (this.#hasEnded) return;
-    if (message.type === 'reports') this.#listener.onReports(message.reports);
+    if (message.type === 'reports') this.#listener.onReports(message.reports.map(decodeReport));
     else if (message.type === 'loaded') this.#listener.onLoad(message);
     else if (message.type === 'refused') {
       this.#ending = { reason: `${message.message}; ${message.hint}`, suspect: null, isCertain: true };

@@ -12,6 +12,7 @@ import { tuneHeap } from '../../host/heap.ts';
 import { isUsageError } from '../../util/usage.ts';
 import { loadMachines } from '../load-machines.ts';
 import { createServerCalls } from './calls.ts';
+import { decodeCommand, encodeReport } from './encoding.ts';
 import {
   type ExecutorSettings,
   type FromExecutor,
@@ -69,11 +70,11 @@ function serve(types: ActorTypes): void {
     nowMs: monotonicMs,
     wallMs,
     defer: afterThisTurn,
-    send: (reports) => send({ type: 'reports', reports }),
+    send: (reports) => send({ type: 'reports', reports: reports.map(encodeReport) }),
   });
   process.on('message', (message: ToExecutor) => {
     tracker.onLoopTurn();
-    if (message.type === 'commands') runner.receive(message.commands);
+    if (message.type === 'commands') runner.receive(message.commands.map(decodeCommand));
     else if (message.type === 'inspect') inspector.open(message.port, message.host);
     else finish(runner);
   });

@@ -1,5 +1,5 @@
 import type { Ending, Task } from '../../../machines/durable/executor.machine.ts';
-import type { Command, Report } from '../../actors/executor/protocol.ts';
+import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';
 
 /**
@@ -24,7 +24,7 @@ export type ExecutorSettings = {
 };
 
 export type ToExecutor =
-  | { readonly type: 'commands'; readonly commands: readonly Command[] }
+  | { readonly type: 'commands'; readonly commands: readonly EncodedCommand[] }
   /** Asks the executor to open the Node.js inspector, so that a debugger can attach. */
   | { readonly type: 'inspect'; readonly host: string; readonly port: number }
   | { readonly type: 'finish' };
@@ -33,7 +33,7 @@ export type FromExecutor =
   | { readonly type: 'loaded'; readonly outline: Outline; readonly modules: readonly string[] }
   /** Reports that the user's modules are invalid, with the message and hint of the `UsageError`. */
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }
-  | { readonly type: 'reports'; readonly reports: readonly Report[] };
+  | { readonly type: 'reports'; readonly reports: readonly EncodedReport[] };
 
 export type Note =
   /** The label of the task that the executor has just switched to. */
