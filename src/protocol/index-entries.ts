@@ -32,6 +32,7 @@ export function diffEntries(
   after: ActorRow | null,
 ): { readonly removed: readonly string[]; readonly added: readonly string[] } {
   const [was, is] = [describeEntries(name, before), describeEntries(name, after)];
+  if (was === NO_ENTRIES && is === NO_ENTRIES) return { removed: [], added: [] };
   const isSameGroup = was.suffix === is.suffix;
   const listOwn = ({ fields, suffix, type }: Entries, other: Entries) =>
     Object.entries(fields)

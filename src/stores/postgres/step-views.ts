@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { DeltaPiece, TextDelta } from '../../../machines/durable/changes.ts';
 import { composeDeltas, measureDelta } from '../../protocol/delta.ts';
 
@@ -31,13 +31,15 @@ export function extendBase(
 
 /** Serializes a delta for the SQL function `apply_delta`, with a checksum of the resulting `view`. */
 export function formatDelta([, pieces]: TextDelta, view: string): string {
-  const checksum = createHash('sha256').update(view).digest('hex').slice(0, 8);
+  const checksum = hash('sha256', view).slice(0, 8);
   const toUtf8 = (piece: DeltaPiece) =>
-    typeof piece === 'string' ? Buffer.from(piece, 'latin1').toString() : piece;
+    isAscii(piece) ? piece : Buffer.from(piece as string, 'latin1').toString();
   return checksum + JSON.stringify(pieces.map(toUtf8));
 }
 
-function countInBytes(before: string, [checksum, pieces]: TextDelta): TextDelta {
+function countInBytes(before: string, delta: TextDelta): TextDelta {
+  const [checksum, pieces] = delta;
+  if (isAscii(before) && pieces.every(isAscii)) return delta;
   const offsets = pieces.flatMap((piece) => (typeof piece === 'string' ? [] : piece)).sort((a, b) => a - b);
   const bytesAt = new Map<number, number>();
   let [previous, bytes] = [0, 0];
@@ -51,4 +53,9 @@ function countInBytes(before: string, [checksum, pieces]: TextDelta): TextDelta 
     return [bytesAt.get(piece[0]) as number, bytesAt.get(piece[1]) as number];
   };
   return [checksum, pieces.map(convert)];
+}
+
+/** Whether a piece is the same in UTF-16 code units and in bytes. A range has no characters of its own. */
+function isAscii(piece: DeltaPiece): boolean {
+  return typeof piece !== 'string' || Buffer.byteLength(piece) === piece.length;
 }
