@@ -10,8 +10,9 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
   // Few young objects survive. Helper threads then cost more than they save, and a pause waits for the slowest one.
   setFlagsFromString('--no-parallel-scavenge');
-  // By default, the heap may grow to four times its live size between two collections.
-  setFlagsFromString(`--heap-growing-percent=${load === 'actors' ? 70 : 40}`);
+  // By default, the heap may grow to four times its live size between two collections. Steps promote so much
+  // that a limit of 70 % would cost a tenth of the throughput.
+  setFlagsFromString(`--heap-growing-percent=${load === 'actors' ? 200 : 40}`);
   // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
   // V8 reads the limit only at its start, and the factor at each growth.
   let factor = 2;
