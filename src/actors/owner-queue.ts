@@ -133,9 +133,7 @@ export class JobQueue {
     const job = this.createJob(actor, cause, request);
     job.isRepeat = isRepeat;
     if (request?.plain?.refusalKey != null)
-      this.#store.load(name, request.plain.refusalKey, ({ storedResult }) => {
-        request.storedResult = storedResult;
-      });
+      request.storedResult = this.#store.findRefusal?.(name, request.plain.refusalKey) ?? null;
     this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
       if (actor.row === undefined) {
         actor.row = row;

@@ -37,6 +37,8 @@ export type ActorStore = {
    * already has a newer, uncommitted one in memory.
    */
   load(name: string, idempotencyKey: IdempotencyKey | null, done: (loaded: Loaded) => void): void;
+  /** Returns the result stored under a request's `refusalKey`. Present if nodes forward duplicates of requests. */
+  findRefusal?(name: string, refusalKey: IdempotencyKey): Loaded['storedResult'];
   /**
    * Commits the changes in order. Writes are fenced: a change takes effect only if this process still owns the actor
    * and all earlier changes to that actor took effect.

@@ -1,4 +1,5 @@
 import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from '../../machines/durable/changes.ts';
+import { crc32 } from '../util/hash.ts';
 import { isCount } from './values.ts';
 
 /**
@@ -29,13 +30,13 @@ export function diffRows(before: ActorRow, after: ActorRow): RowDelta | undefine
 export function diffTexts(before: string, after: string): TextDelta | null {
   if (before.length <= SHORT_TEXT || after.length <= SHORT_TEXT) return null;
   const pieces = findPieces(before, after);
-  return 2 * measurePieces(pieces) < after.length ? [checksumOf(after), pieces] : null;
+  return 2 * measurePieces(pieces) < after.length ? [crc32(after), pieces] : null;
 }
 
 /** Returns the text that a delta makes of `before`, or null if that text does not have the delta's checksum. */
 export function applyDelta(before: string, [checksum, pieces]: TextDelta): string | null {
   const text = pieces.map((piece) => (typeof piece === 'string' ? piece : before.slice(...piece))).join('');
-  return checksumOf(text) === checksum ? text : null;
+  return crc32(text) === checksum ? text : null;
 }
 
 /** Returns one delta that has the effect of `first` and then `second`. It needs none of the texts. */
@@ -169,18 +170,4 @@ function findLastAtMost(numbers: readonly number[], limit: number): number {
     else high = middle - 1;
   }
   return low;
-}
-
-/**
- * A checksum of 32 bits with the round of xxHash32, over two code units at a time. Its values are on disks: do not change
- * it.
- */
-function checksumOf(text: string): number {
-  let sum = text.length;
-  for (let at = 0; at < text.length; at += 2) {
-    const next = at + 1 < text.length ? text.charCodeAt(at + 1) : 0;
-    sum = (sum + Math.imul(text.charCodeAt(at) | (next << 16), 0x85ebca77)) | 0;
-    sum = Math.imul((sum << 13) | (sum >>> 19), 0x9e3779b1);
-  }
-  return sum >>> 0;
 }

@@ -40,7 +40,7 @@ export function isOutboxMessage(value: unknown): boolean {
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['once/', v.tuple([count, count, results, count])],
-  ['expiry/', v.tuple([count, v.string()])],
+  ['expiry/', v.tuple([count, v.array(v.string())])],
   ['actors/', v.tuple([count, actor])],
   ['bases/', v.tuple([count, v.string()])],
   ['details/', v.tuple([count, v.string()])],

@@ -13,3 +13,21 @@ export function fmix32(word: number): number {
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
   return h ^ (h >>> 16);
 }
+
+/** The CRC-32 of a text in UTF-8, as in gzip (RFC 1952, section 8). Under Node, zlib computes it. */
+export function crc32(text: string): number {
+  chosenCrc32 ??= globalThis.process?.getBuiltinModule?.('node:zlib').crc32 ?? computeCrc32;
+  return chosenCrc32(text);
+}
+
+let chosenCrc32: ((text: string) => number) | undefined;
+
+/** `crc32` for the simulator in a browser. */
+export function computeCrc32(text: string): number {
+  let sum = ~0;
+  for (const byte of new TextEncoder().encode(text)) {
+    sum ^= byte;
+    for (let bit = 0; bit < 8; bit += 1) sum = (sum >>> 1) ^ (0xedb88320 & -(sum & 1));
+  }
+  return ~sum >>> 0;
+}

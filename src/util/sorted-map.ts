@@ -7,7 +7,7 @@ const BTree = (sortedBtree.default ?? sortedBtree) as typeof sortedBtree.default
 export type SortedMap<V> = InstanceType<typeof BTree<string, V>>;
 
 export function sortedMap<V>(): SortedMap<V> {
-  return new BTree<string, V>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0));
+  return new BTree<string, V>(undefined, (a, b) => (a < b ? -1 : a === b ? 0 : 1));
 }
 
 /** Merges ascending sequences into one. For equal keys, the pair of the first sequence counts. */

@@ -231,7 +231,8 @@ export class ActorTables {
     const { name, timeMs, emitted, step } = change;
     const written = writeTexts(this.#items, change, given, before, revision);
     const { row } = written;
-    const summary = summaryOf(row);
+    const derived = summaryOf(row);
+    const summary = before !== null && isSameSummary(before.summary, derived) ? before.summary : derived;
     let { texts } = written;
     let { index = revision, sinceMs = 0 } = before ?? {};
     let history: History = before ?? NO_HISTORY;

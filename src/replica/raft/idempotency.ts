@@ -38,19 +38,21 @@ type ClientRecord = Extract<BackupRecord, { requests: string }>;
 
 /** The replicated clock used to expire idempotency records. The leader advances it once a minute through the log. */
 type ClockItem = readonly [index: number, minute: number];
-type ExpiryItem = readonly [index: number, clientId: string];
+type ExpiryItem = readonly [index: number, clientIds: readonly string[]];
 
 /** The key prefix under which each client's idempotency records are stored. */
 export const REQUESTS = 'once/';
 /**
- * The key prefix of the expiry index, which has one entry per client: `expiry/MINUTE/ID`. A sweep reads only the
- * entries that are due. If such a client has been active since, its entry moves to the new expiry minute.
+ * The key prefix of the expiry index: `expiry/MINUTE/GROUP` lists the clients whose records expire after that minute. A
+ * sweep reads only the entries that are due. A client that has been active since then moves to its new expiry minute.
  */
 export const EXPIRY = 'expiry/';
+/** The new clients of this many log entries share one entry of the expiry index, because each item costs a disk write. */
+const EXPIRY_GROUP = 32;
 const MINUTE_DIGITS = 9;
 const CLOCK = 'minutes';
 const MINUTE_MS = 60_000;
-/** The maximum number of clients that one `forget` log entry deletes. Later entries delete the rest. */
+/** About the maximum number of clients that one `forget` log entry deletes. Later entries delete the rest. */
 export const SWEPT_CLIENTS = 500;
 
 /**
@@ -109,6 +111,7 @@ export class IdempotencyRecords {
    * acknowledged it), or null if the request is new.
    */
   find({ clientId, number }: IdempotencyKey): StoredResult | 'expired' | null {
+    if (!this.#changed.has(clientId) && this.#items.get(REQUESTS + clientId) === undefined) return null;
     const { results, ackedBelow } = this.#readClient(clientId);
     const found = results.get(number);
     if (found === undefined) return number < ackedBelow ? 'expired' : null;
@@ -131,7 +134,12 @@ export class IdempotencyRecords {
     client.index = index;
     client.lastMinute = computeLastMinute(this.#items, retentionMs);
     if (client.isNew && !this.#changed.has(clientId))
-      this.#items.add(expiryName(client.lastMinute, String(index)), [index, clientId] satisfies ExpiryItem);
+      addExpiry(
+        this.#items,
+        expiryName(client.lastMinute, Math.floor(index / EXPIRY_GROUP)),
+        index,
+        clientId,
+      );
     const result = encodeResult({ index, outcome: trimOutcome(outcome, results.size), hash: requestHash });
     if (fitsInline(outcome, results.size)) results.set(number, result);
     else {
@@ -174,17 +182,19 @@ export class IdempotencyRecords {
     const minute = Math.max(nextMinute, readMinute(items));
     items.set(CLOCK, [index, minute] satisfies ClockItem);
     this.flush();
-    for (const [name, entry] of this.#listDue(minute, SWEPT_CLIENTS)) {
-      const [, clientId] = entry;
-      const [, , results = [], lastMinute = 0] = items.get<ClientItem>(REQUESTS + clientId) ?? [];
+    for (const [name, [sinceIndex, clientIds]] of this.#listDue(minute, SWEPT_CLIENTS)) {
+      const group = name.slice(name.lastIndexOf('/') + 1);
       items.set(name, undefined);
-      if (lastMinute >= minute) {
-        items.set(expiryName(lastMinute, name.slice(name.lastIndexOf('/') + 1)), entry);
-        continue;
+      for (const clientId of clientIds) {
+        const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS + clientId) ?? [];
+        if (lastMinute >= minute) {
+          addExpiry(items, expiryName(lastMinute, group), sinceIndex, clientId);
+          continue;
+        }
+        items.set(REQUESTS + clientId, undefined);
+        for (const [number, result] of results)
+          if (isOverflowed(result)) items.set(REQUESTS + overflowName(clientId, number), undefined);
       }
-      items.set(REQUESTS + clientId, undefined);
-      for (const [number, result] of results)
-        if (isOverflowed(result)) items.set(REQUESTS + overflowName(clientId, number), undefined);
     }
   }
 
@@ -197,7 +207,7 @@ export class IdempotencyRecords {
   #readClient(clientId: string): Client {
     const changed = this.#changed.get(clientId);
     if (changed !== undefined) return changed;
-    const item = this.#items.get<ClientItem>(REQUESTS + clientId);
+    const item = this.#items.peek<ClientItem>(REQUESTS + clientId);
     if (item === undefined)
       return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
     const [index, ackedBelow, results, lastMinute] = item;
@@ -209,9 +219,17 @@ export class IdempotencyRecords {
     this.#items[isNew ? 'add' : 'set'](REQUESTS + clientId, item as unknown as Json);
   }
 
-  #listDue(minute: number, limit: number): readonly (readonly [name: string, entry: ExpiryItem])[] {
+  /** Lists the due entries of the expiry index, until they have `clients` clients together. */
+  #listDue(minute: number, clients: number): readonly (readonly [name: string, entry: ExpiryItem])[] {
     const end = expiryName(minute, '');
-    return this.#items.page<ExpiryItem>(EXPIRY, null, limit).filter(([name]) => name < end);
+    const due: (readonly [string, ExpiryItem])[] = [];
+    let left = clients;
+    for (const [name, entry] of this.#items.scan<ExpiryItem>(EXPIRY)) {
+      if (name >= end || left <= 0) break;
+      due.push([name, entry]);
+      left -= entry[1].length;
+    }
+    return due;
   }
 }
 
@@ -238,7 +256,7 @@ export function loadClientRecord(
 ): void {
   const lastMinute = computeLastMinute(items, retentionMs);
   items.set(REQUESTS + clientId, [index, floor, results, lastMinute]);
-  items.set(expiryName(lastMinute, `${index}.${position}`), [index, clientId] satisfies ExpiryItem);
+  items.set(expiryName(lastMinute, `${index}.${position}`), [index, [clientId]] satisfies ExpiryItem);
 }
 
 function readMinute(items: StateItems): number {
@@ -249,6 +267,12 @@ function computeLastMinute(items: StateItems, retentionMs: number): number {
   return readMinute(items) + Math.ceil(Math.min(retentionMs, RETENTION_MS.most) / MINUTE_MS);
 }
 
-function expiryName(minute: number, id: string): string {
-  return `${EXPIRY}${String(minute).padStart(MINUTE_DIGITS, '0')}/${id}`;
+function addExpiry(items: StateItems, name: string, index: number, clientId: string): void {
+  const entry = items.peek<ExpiryItem>(name);
+  if (entry === undefined) items.add(name, [index, [clientId]] satisfies ExpiryItem);
+  else items.set(name, [entry[0], [...entry[1], clientId]] satisfies ExpiryItem);
+}
+
+function expiryName(minute: number, group: number | string): string {
+  return `${EXPIRY}${String(minute).padStart(MINUTE_DIGITS, '0')}/${group}`;
 }

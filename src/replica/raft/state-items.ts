@@ -1,11 +1,11 @@
 import { LRUCache } from 'lru-cache';
-import { type Json, lengthOf } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { merged, sortedMap } from '../../util/sorted-map.ts';
 
 /** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
-const CACHE_CHARACTERS = 20 * 1024 * 1024;
+const CACHE_CHARACTERS = 64 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
 /**
@@ -69,22 +69,22 @@ export class StateItems {
 
   /** The value of an item; undefined if it does not exist. The caller must not modify it. */
   get<T = Json>(name: string): T | undefined {
-    for (const { changes } of this.#layers) {
-      const change = changes.get(name);
-      if (change !== undefined) return change[1] as T | undefined;
-    }
-    const settled = this.#settled.get(name);
-    if (settled !== undefined) return settled[1] as T | undefined;
+    const known = this.#findChange(name);
+    if (known !== undefined) return known[1] as T | undefined;
     let cached = this.#cache.get(name);
     if (cached === undefined) {
-      try {
-        cached = { value: this.#checkpoint?.get(name) };
-      } catch (error) {
-        throw this.reportDamage(error);
-      }
+      cached = { value: this.#readCheckpoint(name) };
       this.#cache.set(name, cached);
     }
     return cached.value as T | undefined;
+  }
+
+  /** Like `get`, for an item that is seldom read twice. It leaves the cache as it is. */
+  peek<T = Json>(name: string): T | undefined {
+    const known = this.#findChange(name);
+    if (known !== undefined) return known[1] as T | undefined;
+    const cached = this.#cache.peek(name);
+    return (cached === undefined ? this.#readCheckpoint(name) : cached.value) as T | undefined;
   }
 
   /** Writes an item, or deletes it if `value` is undefined. */
@@ -97,6 +97,12 @@ export class StateItems {
    */
   add(name: string, value: Json): void {
     this.#put(name, value, true);
+  }
+
+  /** Like `add`, for an item that will be read soon. It stays in the cache after the next checkpoint. */
+  addCached(name: string, value: Json): void {
+    this.#put(name, value, true);
+    this.#cache.set(name, { value });
   }
 
   /**
@@ -167,12 +173,30 @@ export class StateItems {
     return error;
   }
 
+  #findChange(name: string): Change | undefined {
+    for (const { changes } of this.#layers) {
+      const change = changes.get(name);
+      if (change !== undefined) return change;
+    }
+    return this.#settled.get(name);
+  }
+
+  #readCheckpoint(name: string): Json | undefined {
+    try {
+      return this.#checkpoint?.get(name);
+    } catch (error) {
+      throw this.reportDamage(error);
+    }
+  }
+
   #put(name: string, value: Json | undefined, isNew: boolean): void {
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
     if (change === undefined) layer.add([name, value, isNew]);
-    else if (change[2] && value === undefined) layer.delete(name);
-    else change[1] = value;
+    else if (change[2] && value === undefined) {
+      layer.delete(name);
+      this.#cache.delete(name);
+    } else change[1] = value;
     this.#move(MOVED_ITEMS);
   }
 
@@ -233,10 +257,12 @@ function* scanMerged(
     if (item[1] !== undefined) yield item as StateItem;
 }
 
-/** Estimates the length of a value as JSON. Small arrays are summed element by element, to avoid serializing them. */
-function estimateSize(value: Json | undefined, depth = 0): number {
-  if (!Array.isArray(value) || value.length > 8 || depth > 3) return lengthOf(value ?? null);
-  let size = 0;
-  for (const part of value) size += estimateSize(part, depth + 1);
+/** Estimates the length of a value as JSON, without serializing it. */
+function estimateSize(value: Json | undefined): number {
+  if (typeof value === 'string') return value.length + 2;
+  if (typeof value !== 'object' || value === null) return 8;
+  let size = 8;
+  if (Array.isArray(value)) for (const part of value) size += estimateSize(part);
+  else for (const [name, part] of Object.entries(value)) size += name.length + estimateSize(part);
   return size;
 }

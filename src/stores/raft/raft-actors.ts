@@ -315,6 +315,7 @@ export class RaftActors implements ActorHooks {
           const { row = null, index = 0 } = tables.get(name) ?? {};
           done({ row, index, storedResult: findResult(name, key) });
         }),
+      findRefusal: (name, key) => unlessDamaged(() => findResult(name, key)),
       commit: (changes, done) =>
         unlessDamaged(() => {
           for (const change of changes) propose(change, done);

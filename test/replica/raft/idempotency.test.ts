@@ -1,7 +1,12 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
-import { IdempotencyRecords, REQUESTS, SWEPT_CLIENTS } from '../../../src/replica/raft/idempotency.ts';
+import {
+  EXPIRY,
+  IdempotencyRecords,
+  REQUESTS,
+  SWEPT_CLIENTS,
+} from '../../../src/replica/raft/idempotency.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
@@ -17,12 +22,13 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
     do records.forget(minute, ++index);
     while (records.clock.isSweeping || index % 2 === 0);
   };
-  for (let i = 0; i <= SWEPT_CLIENTS; i += 1)
+  for (let i = 0; i <= 1.1 * SWEPT_CLIENTS; i += 1)
     records.record(once(`hour ${i}`), 0, ++index, { type: 'write_ok' });
   records.record(once('days'), 0, ++index, long, 3 * 24 * 3_600_000);
   records.apply(once('put'), '{}', ++index, () => ({ type: 'write_ok' }));
   const busy = (number: number) => ({ clientId: 'busy-', number, ackedBelow: 1 });
   records.record(busy(1), 0, ++index, { type: 'write_ok' });
+  expect([...items.scan(EXPIRY)].length).toBeLessThan(SWEPT_CLIENTS / 20);
   advance(50);
   records.record(busy(2), 0, ++index, { type: 'write_ok' });
   const keys = [once(`hour ${SWEPT_CLIENTS}`), busy(1), once('put'), once('days')];

@@ -90,9 +90,11 @@ it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
       const { items, model, engine, disk } = node;
       for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
         const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];
-        if (items.get(one) !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
+        const read = items[prng.pick(['get', 'peek'] as const)](one);
+        if (read !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
         if (value === undefined) model.delete(one);
-        if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value);
+        if (value !== undefined && !model.has(one) && prng.chance(0.5))
+          items[prng.pick(['add', 'addCached'] as const)](one, value);
         else items.set(one, value);
         if (value !== undefined) model.set(one, value);
       }
