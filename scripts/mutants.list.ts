@@ -1147,8 +1147,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a read takes the cached item, though the latest checkpoint has a newer one',
     file: 'src/replica/raft/state-items.ts',
-    search: 'if (settled !== undefined) return settled[1] as T | undefined;',
-    replace: '',
+    search: 'return this.#settled.get(name);',
+    replace: 'return undefined;',
     test: 'test/replica/raft/state-items.property.test.ts',
     title: 'behave like a sorted map',
   },
@@ -1372,8 +1372,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'the next leader applies a copy of a request whose plain key was refused',
     file: 'src/actors/owner-queue.ts',
-    search: 'request.storedResult = storedResult;',
-    replace: '',
+    search: 'if (request?.plain?.refusalKey != null)',
+    replace: 'if (request?.plain?.refusalKey === "")',
     test: 'test/replica/raft/idempotency.test.ts',
     title: 'still binds a copy that reaches the next leader',
   },
