@@ -162,7 +162,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return true;
   }
 
-  /** Reports whether a timer targets a running machine of this actor that handles its event in no state. */
+  /** True if the timer's receiver is this actor or one of its child machines, and does not know the event type at all. */
   lacksEventOf({ id, from, to, event }: LiveTimer): boolean {
     if ((to !== undefined && to[0] !== this.name) || id?.startsWith('xstate.after.')) return false;
     const receiver = this.findActor(to === undefined ? from : to[1]);

@@ -36,7 +36,7 @@ export class LeaderLink {
   #sinceMs = 0;
   /** The time of the leader's most recent response. */
   #responseMs = 0;
-  /** For each request kind, the time at which the newest request that got a response was forwarded. */
+  /** For each request kind: when this node forwarded the latest request that the leader has answered. */
   #answered = { read: NEVER, write: NEVER, admin: NEVER };
   /**
    * The large requests awaiting the leader's response, keyed by request number. This includes requests that have

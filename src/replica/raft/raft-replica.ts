@@ -183,10 +183,11 @@ export class RaftReplica {
   #beginRead(request: ReadRequest): void {
     const { client, op } = request;
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
-    // Sessions are lost on a restart. After a restart, a client without a session may therefore have already seen newer
-    // data from this node. A node with an empty disk cannot rule out a restart, so it must assume one.
-    const isNew = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
-    this.readers.begin(request, this.sessions.tokenOf(client), isNew || this.sessions.knows(client));
+    // The session's token tells how much the client has seen. A restart loses all sessions, so afterwards a missing
+    // session does not prove that the client has seen nothing. A recovering node may have restarted, too.
+    const hasAllSessions = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
+    const isTokenComplete = hasAllSessions || this.sessions.knows(client);
+    this.readers.begin(request, this.sessions.tokenOf(client), isTokenComplete);
   }
 
   deliver(messages: readonly PeerMessage[]): void {

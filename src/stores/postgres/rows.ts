@@ -300,8 +300,8 @@ export class Writes {
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
       firstStep = first;
-      // Store the step as a delta from an earlier step (its base), unless the base is a whole deletion batch old or its
-      // deltas have outgrown the view. The age limit keeps a base from delaying history cleanup by more than a batch.
+      // Store the step as a delta from an earlier step, its base. A base cannot be deleted while a step needs it, so
+      // start a new base after `part` steps. Also start one when the deltas together are larger than the full view.
       if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
         base = extendBase(base, before.row.view, delta.view);
       else base = { index: own, number, delta: null, weight: 0 };

@@ -55,7 +55,7 @@ function countInBytes(before: string, delta: TextDelta): TextDelta {
   return [checksum, pieces.map(convert)];
 }
 
-/** Whether a piece is the same in UTF-16 code units and in bytes. A range has no characters of its own. */
+/** False if the piece is literal text with a non-ASCII character. A range of the old text counts as ASCII. */
 function isAscii(piece: DeltaPiece): boolean {
   return typeof piece !== 'string' || Buffer.byteLength(piece) === piece.length;
 }
