@@ -1,3 +1,5 @@
+import type { ChildProcess } from 'node:child_process';
+import { subscribe } from 'node:diagnostics_channel';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 
 /** How many files the list of CPU times shows. */
@@ -9,11 +11,24 @@ const LISTED_FILES = 25;
  * error) counts as a failure. So `0 failed` always means that the whole run succeeded.
  */
 export default class ClosingLine implements Reporter {
+  readonly #crashes: string[] = [];
+
+  /** When a test process dies, vitest names neither its signal nor its file. */
+  onInit(): void {
+    subscribe('child_process', (message) => {
+      const { process: child } = message as { process: ChildProcess };
+      child.once('exit', (code, signal) => {
+        if (code !== 0 && !child.killed) this.#crashes.push(`A test process ended with ${signal ?? code}.\n`);
+      });
+    });
+  }
+
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const { passed, failed } = count(modules, unhandled.length);
+    const trouble = [...this.#crashes, ...listUnfinished(modules)].join('');
     // The other reporters write their last lines in this turn of the event loop, so this line has to wait.
     setImmediate(() =>
-      process.stdout.write(`${formatCpuTimes(modules)}\n${passed} passed, ${failed} failed\n`),
+      process.stdout.write(`${formatCpuTimes(modules)}\n${trouble}${passed} passed, ${failed} failed\n`),
     );
   }
 }
@@ -27,6 +42,13 @@ export function formatCpuTimes(modules: readonly Pick<TestModule, 'relativeModul
   const rows = [...files.slice(0, LISTED_FILES), { path: 'all files', seconds: total }];
   const lines = rows.map(({ path, seconds }) => `${seconds.toFixed(1).padStart(7)}  ${path}\n`);
   return `CPU seconds, child processes included:\n${lines.join('')}`;
+}
+
+function listUnfinished(modules: readonly TestModule[]): string[] {
+  return modules.flatMap((module) => {
+    const [first] = module.children.allTests('pending');
+    return first === undefined ? [] : [`${module.relativeModuleId} did not finish: ${first.fullName}\n`];
+  });
 }
 
 type Counted = Pick<TestModule, 'errors' | 'children'>;
