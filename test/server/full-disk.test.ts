@@ -37,11 +37,11 @@ async function ask(url: string, method: string, path: string, body?: string) {
 }
 
 /** Writes with 16 clients until each is refused. @returns the paths of the written keys, and one refusal */
-async function fill(url: string) {
+async function fill(url: string, prefix = '') {
   const written: string[] = [];
   const write = async (client: number) => {
     for (let count = 0; ; count += 1) {
-      const path = `/kv/${client}-${count}`;
+      const path = `/kv/${prefix}${client}-${count}`;
       const answer = await ask(url, 'PUT', path, VALUE);
       if (answer.status === 200) written.push(path);
       else if (!answer.text.includes('try again')) return answer;
@@ -74,7 +74,10 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   expect(() => writeFileSync(other, Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
   await cluster.run('n2', ...patient);
   await cluster.ready('n2');
-  expect((await ask(small, 'PUT', '/kv/more', '1')).status).toBe(503);
+  // A truncation of the log may have freed pages within the database, which take some more values.
+  const again = await fill(small, 'again-');
+  expect(again.refusal?.text).toContain('the disk of n2 is almost full');
+  written.push(...again.written);
   expect((await ask(small, 'GET', '/backup')).text.length).toBeGreaterThan(written.length * VALUE.length);
   const compact = () => runCommand(adminCommand, ['compact', '--via', small]);
   expect(await compact()).toMatchObject({ status: 1, stderr: expect.stringContaining('delete more data') });
