@@ -50,9 +50,14 @@ export type StoreChange = readonly [id: string, text: string | null];
 
 /**
  * An item of the replicated state that has changed; undefined for a removed one. `isNew` promises that the previous
- * checkpoint lacks the item, which saves the search for it.
+ * checkpoint lacks the item, which saves the search for it. With `isText`, `value` is the JSON text of the value.
  */
-export type StateChange = readonly [key: string, value: Json | undefined, isNew?: boolean];
+export type StateChange = readonly [key: string, value: Json | undefined, isNew?: boolean, isText?: boolean];
+
+/** The new value of a changed item; undefined for a removed one. */
+export function readChangedValue([, value, , isText]: StateChange): Json | undefined {
+  return isText ? (JSON.parse(value as string) as Json) : value;
+}
 
 /** The failure of a disk. It is final: no later write becomes durable. */
 export type DiskFailure = {

@@ -18,7 +18,7 @@ const SLICE_ITEMS = 128;
 const SLICE_BYTES = 256 * 1024;
 
 /** Under load, a checkpoint is written so many times as fast as the log brings changes for the next one. */
-const PACE = 3;
+const PACE = 1.25;
 const MIN_SLICE = 1 / 8;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
@@ -203,7 +203,7 @@ export class Contents<V> {
 
   #keep(draft: Draft<V>, { changes, counters }: Write<'store'>): void {
     for (const [id, text] of changes) {
-      draft.change(this.#store.change(id, text ?? undefined, draft.batch), text === null);
+      draft.change(this.#store.change([id, text ?? undefined], draft.batch), text === null);
     }
     this.#head = {
       ...this.#head,
@@ -239,11 +239,11 @@ export class Contents<V> {
     const { checkpoint, generation, table, changes, done, replaced } = job;
     const slices = this.slicesIn(draft);
     let bytes = 0;
-    for (const [name, value, isNew] of changes.slice(job.written, job.written + slices * SLICE_ITEMS)) {
+    for (const change of changes.slice(job.written, job.written + slices * SLICE_ITEMS)) {
       this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;
       if (this.isLagging) break;
       job.written += 1;
-      const { put, garbage } = table.change(name, value, draft.batch, isNew);
+      const { put, garbage } = table.change(change, draft.batch);
       draft.put(put);
       replaced.push(...garbage);
       bytes += this.#codec.bytes(put[1] as V);

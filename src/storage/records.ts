@@ -55,6 +55,8 @@ function makeTables(): Int32Array {
 /** Converts the content of records to the values of an engine, and detects damage. */
 export type Codec<V> = {
   seal(key: Key, content: Json): V;
+  /** Like `seal`, for content that is given as JSON text. */
+  sealText(key: Key, text: string): V;
   /** The content; undefined if this value was not written under this key. */
   open(key: Key, value: V): Json | undefined;
   /** A 32-bit fingerprint of a value. `bytes` returns the approximate size of its content. */
@@ -78,7 +80,10 @@ export class CheckedRecords implements Codec<Uint8Array> {
 
   seal(key: Key, content: Json): Uint8Array {
     if (Array.isArray(content) && hasLong(content)) return sealLong(key, content);
-    const text = JSON.stringify(content);
+    return this.sealText(key, JSON.stringify(content));
+  }
+
+  sealText(key: Key, text: string): Uint8Array {
     // A code unit takes at most three bytes.
     const most = HEAD_BYTES + text.length * 3;
     if (this.#used + most > this.#slab.length) {
@@ -147,6 +152,10 @@ function withChecksum(key: Key, record: Uint8Array): Uint8Array {
 export class PlainRecords implements Codec<Json> {
   seal(_key: Key, content: Json): Json {
     return content;
+  }
+
+  sealText(_key: Key, text: string): Json {
+    return JSON.parse(text) as Json;
   }
 
   open(_key: Key, value: Json): Json {

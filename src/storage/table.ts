@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { SnapshotReader } from '../runtime/ports.ts';
+import type { SnapshotReader, StateChange } from '../runtime/ports.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import {
   batchOf,
@@ -195,11 +195,9 @@ export class Table<V> {
 
   /**
    * Changes or removes an item.
-   * @param value undefined removes the item
-   * @param isNew the table lacks the item, which saves the search for it
    * @throws StorageError when the replaced version is damaged
    */
-  change(name: string, value: Json | undefined, batch: number, isNew = false): Change<V> {
+  change([name, value, isNew, isText]: StateChange, batch: number): Change<V> {
     const versions = versionsOf(this.#name, name);
     const before = isNew
       ? null
@@ -208,7 +206,9 @@ export class Table<V> {
         this.#latest(versions.from, versions.to));
     if (before !== null && before.fingerprint !== null) this.#tally(-1, -before.fingerprint);
     const key = itemKey(versions, batch);
-    const sealed = this.#codec.seal(key, value === undefined ? [name] : [name, value]);
+    const sealed = isText
+      ? this.#codec.sealText(key, `[${JSON.stringify(name)},${value}]`)
+      : this.#codec.seal(key, value === undefined ? [name] : [name, value]);
     const fingerprint = value === undefined ? null : this.#codec.fingerprint(sealed);
     if (fingerprint !== null) this.#tally(1, fingerprint);
     // Moves the item to the end of the map, so that the map is ordered by batch.

@@ -1,7 +1,13 @@
 import { invariant } from '../../machines/assert.ts';
 import { type Json, lengthOf } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { Disk, DiskWrite, SnapshotReader, StateChange } from '../runtime/ports.ts';
+import {
+  type Disk,
+  type DiskWrite,
+  readChangedValue,
+  type SnapshotReader,
+  type StateChange,
+} from '../runtime/ports.ts';
 import { type SortedMap, sortedMap } from '../util/sorted-map.ts';
 
 type Done = (failure: null) => void;
@@ -37,7 +43,9 @@ export class VolatileDisk implements Disk {
       checkpoint,
       before: this.#checkpoint,
     }));
-    for (const [key, value] of changes) {
+    for (const change of changes) {
+      const [key] = change;
+      const value = readChangedValue(change);
       if (value === undefined) this.#state.delete(key);
       else this.#state.set(key, value);
     }

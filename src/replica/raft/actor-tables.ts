@@ -277,7 +277,11 @@ export class ActorTables {
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
-    else items[before === null ? 'add' : 'set'](ACTORS + own, encodeActor(after));
+    else
+      items[before === null ? 'add' : 'set'](ACTORS + own, encodeActor(after), {
+        asText: true,
+        isCached: true,
+      });
     const move = (from: string | null, to: string | null) => {
       if (from === to) return;
       if (from !== null) items.set(from, undefined);
@@ -420,7 +424,7 @@ export class ActorTables {
     if ((open[0]?.[0] ?? kept) < kept) open = open.filter(([own]) => own >= kept);
     this.#trim(name, firstStep, kept, singleEnd);
     if (nextStep % BLOCK === 0 && open.length > 0) {
-      this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open]);
+      this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open], { asText: true });
       open = [];
     }
     return { firstStep: kept, nextStep, singleEnd, open };

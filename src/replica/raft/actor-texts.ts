@@ -89,7 +89,7 @@ export function writeTexts(
   // Count a view's delta towards a new base only in a history step, because only those steps delete old bases.
   const view = advance('view', baseName(name, old.nextBase - 1), SHORT_TEXT, step !== undefined);
   const details = advance('details', DETAILS + name, SHORT_DETAILS, true);
-  if (view.isNewBase) items.addCached(baseName(name, old.nextBase), [revision, view.text]);
+  if (view.isNewBase) items.add(baseName(name, old.nextBase), [revision, view.text], { isCached: true });
   if (details.isNewBase) items.set(DETAILS + name, [revision, details.text]);
   else if (details.based === null && old.details !== null) items.set(DETAILS + name, undefined);
   const nextBase = old.nextBase + (view.isNewBase ? 1 : 0);

@@ -216,7 +216,9 @@ export class IdempotencyRecords {
 
   #writeClient(clientId: string, { index, ackedBelow, results, lastMinute, isNew }: Client): void {
     const item: ClientItem = [index, ackedBelow, [...results.entries()], lastMinute];
-    this.#items[isNew ? 'add' : 'set'](REQUESTS + clientId, item as unknown as Json);
+    this.#items[isNew ? 'add' : 'set'](REQUESTS + clientId, item as unknown as Json, {
+      asText: results.size === 1,
+    });
   }
 
   /** Lists the due entries of the expiry index, until they have `clients` clients together. */

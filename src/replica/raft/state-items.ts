@@ -1,7 +1,12 @@
 import { LRUCache } from 'lru-cache';
 import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
-import type { DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
+import {
+  type DiskFailure,
+  readChangedValue,
+  type SnapshotReader,
+  type StateChange,
+} from '../../runtime/ports.ts';
 import { merged, sortedMap } from '../../util/sorted-map.ts';
 
 /** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
@@ -14,8 +19,19 @@ const ENTRY_CHARACTERS = 350;
  */
 const MOVED_ITEMS = 4;
 
-/** A change to one item. `value` is undefined for a deletion. `isNew` is true if this change created the item. */
-type Change = [name: string, value: Json | undefined, isNew: boolean];
+/** A `StateChange` that later writes of the item update. */
+type Change = [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
+
+/** How memory holds a written item. Reads return the same value either way. */
+type WriteOptions = {
+  /**
+   * Holds the value as JSON text, which each read parses. A full garbage collection visits every object, so this
+   * shortens its pause when many items consist of many small objects.
+   */
+  readonly asText?: boolean;
+  /** The item will be read soon, so it stays in the cache after the next checkpoint. */
+  readonly isCached?: boolean;
+};
 
 /**
  * The changes made between two checkpoints. They are sorted on insertion, because one big sort would stall the node.
@@ -35,9 +51,9 @@ class Layer {
   }
 
   *scan(prefix: string, from: string): Generator<readonly [string, Json | undefined]> {
-    for (const [name, [, value]] of this.sorted.entries(from)) {
+    for (const [name, change] of this.sorted.entries(from)) {
       if (!name.startsWith(prefix)) return;
-      yield [name, value];
+      yield [name, readChangedValue(change)];
     }
   }
 }
@@ -58,51 +74,40 @@ export class StateItems {
   #settled = new Map<string, Change>();
   #unmoved = this.#settled.values();
   /** Caches reads of the checkpoint, including those of items that do not exist. */
-  readonly #cache: LRUCache<string, { readonly value: Json | undefined }>;
+  readonly #cache: LRUCache<string, StateChange>;
 
   constructor(cacheCharacters = CACHE_CHARACTERS) {
     this.#cache = new LRUCache({
       maxSize: cacheCharacters,
-      sizeCalculation: ({ value }, name) => ENTRY_CHARACTERS + name.length + estimateSize(value),
+      sizeCalculation: ([name, value]) => ENTRY_CHARACTERS + name.length + estimateSize(value),
     });
   }
 
   /** The value of an item; undefined if it does not exist. The caller must not modify it. */
   get<T = Json>(name: string): T | undefined {
-    const known = this.#findChange(name);
-    if (known !== undefined) return known[1] as T | undefined;
-    let cached = this.#cache.get(name);
-    if (cached === undefined) {
-      cached = { value: this.#readCheckpoint(name) };
-      this.#cache.set(name, cached);
-    }
-    return cached.value as T | undefined;
+    const known = this.#findChange(name) ?? this.#cache.get(name);
+    if (known !== undefined) return readChangedValue(known) as T | undefined;
+    const value = this.#readCheckpoint(name);
+    this.#cache.set(name, [name, value]);
+    return value as T | undefined;
   }
 
   /** Like `get`, for an item that is seldom read twice. It leaves the cache as it is. */
   peek<T = Json>(name: string): T | undefined {
-    const known = this.#findChange(name);
-    if (known !== undefined) return known[1] as T | undefined;
-    const cached = this.#cache.peek(name);
-    return (cached === undefined ? this.#readCheckpoint(name) : cached.value) as T | undefined;
+    const known = this.#findChange(name) ?? this.#cache.peek(name);
+    return (known === undefined ? this.#readCheckpoint(name) : readChangedValue(known)) as T | undefined;
   }
 
   /** Writes an item, or deletes it if `value` is undefined. */
-  set(name: string, value: Json | undefined): void {
-    this.#put(name, value, false);
+  set(name: string, value: Json | undefined, options?: WriteOptions): void {
+    this.#put(name, value, false, options);
   }
 
   /**
    * Creates an item, which must not exist yet. If it is deleted before the next checkpoint, it never reaches the disk.
    */
-  add(name: string, value: Json): void {
-    this.#put(name, value, true);
-  }
-
-  /** Like `add`, for an item that will be read soon. It stays in the cache after the next checkpoint. */
-  addCached(name: string, value: Json): void {
-    this.#put(name, value, true);
-    this.#cache.set(name, { value });
+  add(name: string, value: Json, options?: WriteOptions): void {
+    this.#put(name, value, true, options);
   }
 
   /**
@@ -134,7 +139,7 @@ export class StateItems {
     return {
       get: <T>(name: string) => {
         const change = copy.changes.get(name);
-        return (change === undefined ? checkpoint?.get(name) : change[1]) as T | undefined;
+        return (change === undefined ? checkpoint?.get(name) : readChangedValue(change)) as T | undefined;
       },
       scan: (prefix, after = null) => scanMerged([copy], checkpoint, prefix, after),
       close: () => checkpoint?.close(),
@@ -189,25 +194,32 @@ export class StateItems {
     }
   }
 
-  #put(name: string, value: Json | undefined, isNew: boolean): void {
+  #put(name: string, given: Json | undefined, isNew: boolean, options?: WriteOptions): void {
+    const isText = options?.asText === true && given !== undefined;
+    const value = isText ? JSON.stringify(given) : given;
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
-    if (change === undefined) layer.add([name, value, isNew]);
+    if (change === undefined) layer.add([name, value, isNew, isText]);
     else if (change[2] && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
-    } else change[1] = value;
+    } else {
+      change[1] = value;
+      change[3] = isText;
+    }
+    if (isNew && options?.isCached) this.#cache.set(name, [name, value, isNew, isText]);
     this.#move(MOVED_ITEMS);
   }
 
   #move(count: number): void {
     for (let left = count; left > 0 && this.#settled.size > 0; left -= 1) {
-      const [name, value, isNew] = this.#unmoved.next().value as Change;
+      const change = this.#unmoved.next().value as Change;
+      const [name, value, isNew] = change;
       this.#settled.delete(name);
       if (value === undefined) this.#cache.delete(name);
       // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom
       // read later.
-      else if (!isNew || this.#cache.has(name)) this.#cache.set(name, { value });
+      else if (!isNew || this.#cache.has(name)) this.#cache.set(name, change);
     }
   }
 }

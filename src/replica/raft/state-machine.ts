@@ -308,7 +308,7 @@ export class ReplicatedState {
   #set(name: string, stored: StoredRegister | undefined): void {
     const item = stored && encodeRegister(stored);
     if (this.items.get(name) !== undefined) this.items.set(name, item);
-    else if (item !== undefined) this.items.add(name, item);
+    else if (item !== undefined) this.items.add(name, item, { isCached: true });
     else return;
     this.onChange?.({ name, index: this.revision, stored });
   }

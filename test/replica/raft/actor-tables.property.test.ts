@@ -10,7 +10,7 @@ import type { HistoryEntry } from '../../../src/protocol/stored-actors.ts';
 import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { readChangedValue, type SnapshotReader } from '../../../src/runtime/ports.ts';
 import { MORE } from '../../support/more.ts';
 import { editText, textEdit } from '../../support/text-edits.ts';
 
@@ -65,7 +65,9 @@ class Node {
 
   checkpoint(): void {
     this.#disk = new Map(this.#disk);
-    for (const [name, value, isNew] of this.items.takeChanges()) {
+    for (const change of this.items.takeChanges()) {
+      const [name, , isNew] = change;
+      const value = readChangedValue(change);
       expect(isNew && this.#disk.has(name)).toBe(false);
       if (value === undefined) this.#disk.delete(name);
       else this.#disk.set(name, copy(value));

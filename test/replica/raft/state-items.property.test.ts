@@ -93,9 +93,9 @@ it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
         const read = items[prng.pick(['get', 'peek'] as const)](one);
         if (read !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
         if (value === undefined) model.delete(one);
-        if (value !== undefined && !model.has(one) && prng.chance(0.5))
-          items[prng.pick(['add', 'addCached'] as const)](one, value);
-        else items.set(one, value);
+        const options = { asText: prng.chance(0.5), isCached: prng.chance(0.5) };
+        if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value, options);
+        else items.set(one, value, options);
         if (value !== undefined) model.set(one, value);
       }
       const [one, prefix, after] = [
