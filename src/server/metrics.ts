@@ -26,17 +26,29 @@ export type Metrics = {
   answered(method: string, route: string, status: number, seconds: number): void;
 };
 
+let processRegistry: Registry | undefined;
+
+/**
+ * All nodes of a process share these metrics. prom-client cannot stop their timer and their observer, and the observer
+ * keeps its registry alive. In a node's own registry, it would keep the whole node in memory after its stop.
+ */
+function getProcessRegistry(): Registry {
+  if (processRegistry !== undefined) return processRegistry;
+  processRegistry = new Registry();
+  collectDefaultMetrics({ register: processRegistry });
+  // Remove these default gauges: promtool rejects them, because the suffix `_total` is reserved for counters. The
+  // gauges without that suffix report the same counts, broken down by type.
+  for (const what of ['handles', 'requests', 'resources'])
+    processRegistry.removeSingleMetric(`nodejs_active_${what}_total`);
+  return processRegistry;
+}
+
 /**
  * Creates the Prometheus registry, with the process metrics and the HTTP request metrics.
  * @param addOthers registers the store's own metrics
  */
 export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
-  const registry = new Registry();
-  collectDefaultMetrics({ register: registry });
-  // Remove these default gauges: promtool rejects them, because the suffix `_total` is reserved for counters. The
-  // gauges without that suffix report the same counts, broken down by type.
-  for (const what of ['handles', 'requests', 'resources'])
-    registry.removeSingleMetric(`nodejs_active_${what}_total`);
+  const registry = Registry.merge([getProcessRegistry()]);
   addOthers(registry);
   const seconds = addHistogram(
     registry,
