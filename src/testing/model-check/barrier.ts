@@ -106,17 +106,18 @@ export class Barrier {
   /**
    * Waits until all threads have taken all steps of this depth.
    * @param found the number of states that this thread has found at the next depth
-   * @returns the number that all have found
+   * @returns the number that all have found, and whether the search ends here. Every thread gets the same answer
    */
-  endDepth(found: number, share: Share): number {
+  endDepth(found: number, share: Share): { readonly found: number; readonly isStopped: boolean } {
     this.#publish(share);
     this.#control[this.#part + FOUND] = found;
     while (!this.#arrive(true));
     let sum = 0;
     for (let i = 0; i < this.count; i += 1) sum += this.#control[PARTS + i * PART + FOUND] as number;
-    // No thread may begin the next depth before all have read this.
+    const { isStopped } = this;
+    // No thread may begin the next depth before all have read these.
     while (!this.#arrive(true));
-    return sum;
+    return { found: sum, isStopped };
   }
 
   /** Leaves the result of this thread: the steps to a violation, and which properties of the kind `sometimes` never held. */

@@ -85,9 +85,9 @@ export class Search<L, E, S> {
       if (joins) this.#join();
       this.#expandAll(level, joins);
       found = this.#visited.size - (joins && this.#barrier?.index !== 0 ? 0 : before);
-      const all = this.#barrier === null ? found : this.#barrier.endDepth(found, this.#share);
-      if (all > 0) this.#depth += 1;
-      isOpen = all > 0 && this.#failure === null && !this.#isCut && this.#barrier?.isStopped !== true;
+      const all = this.#barrier?.endDepth(found, this.#share) ?? { found, isStopped: false };
+      if (all.found > 0) this.#depth += 1;
+      isOpen = all.found > 0 && this.#failure === null && !this.#isCut && !all.isStopped;
     }
     let steps = this.#failure?.steps ?? null;
     let never = this.#checker.neverHeld;
