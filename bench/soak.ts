@@ -142,7 +142,7 @@ const FAULTS: readonly (readonly [name: string, inject: () => Promise<void>])[] 
  */
 async function offend(): Promise<number> {
   const read = async (path: string, init?: RequestInit) => (await fetch(nodes.url('n1') + path, init)).text();
-  const readTerm = async () => Number(/^actorum_term (\d+)/m.exec(await read('/metrics'))?.[1]);
+  const readTerm = async () => Number(/^actorum_raft_term (\d+)/m.exec(await read('/metrics'))?.[1]);
   await leaderOf(nodes.urls);
   const term = await readTerm();
   const shuffled = HOSTILE_EVENTS.map((type) => ({ type, place: Math.random() })).sort(
