@@ -33,6 +33,8 @@ export type CommitOperation = Omit<ActorChange, 'row' | 'delta' | 'step' | 'requ
     readonly outcome?: Outcome;
     readonly retentionMs?: number;
   };
+  /** The leader has found that the key of `request` has no record yet, so no node has to search its disk for one. */
+  readonly isNewKey?: true;
 };
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
@@ -53,7 +55,7 @@ export function decodeStep([cause, view, emitted]: EncodedStep): StoredStep {
   return { cause, view, emitted };
 }
 
-export function encodeChange(change: ActorChange): CommitOperation {
+export function encodeChange(change: ActorChange, isNewKey = false): CommitOperation {
   const { name, timeMs, row, emitted, step, sent, taken, kept, discarded, request, cause } = change;
   const op: Mutable<CommitOperation> = { type: 'commit', name, timeMs };
   if (row != null && change.delta !== undefined) {
@@ -71,6 +73,7 @@ export function encodeChange(change: ActorChange): CommitOperation {
     const { idempotencyKey, ...record } = request;
     op.request = { once: encodeIdempotencyKey(idempotencyKey), ...record };
   }
+  if (isNewKey) op.isNewKey = true;
   if (cause !== undefined) op.cause = cause;
   return op;
 }

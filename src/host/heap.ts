@@ -1,7 +1,9 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { freshSeed } from './entropy.ts';
 
 /** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
 const YOUNG_BYTES = { actors: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
+const GROWTH_PERCENT = { actors: 200, keys: 40 } as const;
 const CHECK_MS = 50;
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
@@ -12,7 +14,9 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   setFlagsFromString('--no-parallel-scavenge');
   // By default, the heap may grow to four times its live size between two collections. Steps promote so much
   // that a limit of 70 % would cost a tenth of the throughput.
-  setFlagsFromString(`--heap-growing-percent=${load === 'actors' ? 200 : 40}`);
+  // The nodes of a cluster allocate alike. With equal limits they would all collect at once, and no majority would answer.
+  const percent = GROWTH_PERCENT[load] * (0.75 + (freshSeed() % 500) / 1000);
+  setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
   // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
   // V8 reads the limit only at its start, and the factor at each growth.
   let factor = 2;

@@ -238,6 +238,7 @@ function isActorChange(change: Fields): boolean {
     isText(emitted ?? '') &&
     (step === undefined || (Array.isArray(step) && isText(step[0]) && isCount(step[1]))) &&
     isText(cause ?? '') &&
+    (change.isNewKey === undefined || change.isNewKey === true) &&
     (sent === undefined || isListOf(sent, isOutboxMessage)) &&
     (taken === undefined || isListOf(taken, isText)) &&
     (kept === undefined || isListOf(kept, isText)) &&

@@ -115,7 +115,10 @@ export class ChangeStreams {
     this.#history = new ChangeHistory(node.status().revision, options.historyBytes);
     this.#subscription = node.changes.subscribe((change) => {
       if (change === null) return this.#restart();
-      const recorded = this.#history.add(change);
+      const entry = this.#history.add(change);
+      if (this.#size === 0) return;
+      // Read the value once for all streams, because each read may build it again.
+      const recorded = { index: entry.index, key: entry.key, value: entry.value };
       this.#changesByKey.get(change.key)?.next(recorded);
       this.#changes.next(recorded);
     });

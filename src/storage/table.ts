@@ -211,9 +211,12 @@ export class Table<V> {
       : this.#codec.seal(key, value === undefined ? [name] : [name, value]);
     const fingerprint = value === undefined ? null : this.#codec.fingerprint(sealed);
     if (fingerprint !== null) this.#tally(1, fingerprint);
-    // Moves the item to the end of the map, so that the map is ordered by batch.
-    this.#underway.delete(versions.from);
-    this.#underway.set(versions.from, { key, fingerprint });
+    // Only a checkpoint marks items as new, and it changes each item once. Most new items never change again.
+    if (!isNew) {
+      // Moves the item to the end of the map, so that the map is ordered by batch.
+      this.#underway.delete(versions.from);
+      this.#underway.set(versions.from, { key, fingerprint });
+    }
     const garbage = before === null || before.key === key ? [] : [...(before.older ?? []), before.key];
     // The older version must be removed first. Otherwise it would be found again after its removal record is gone.
     if (value === undefined) garbage.push(key);

@@ -33,6 +33,8 @@ import {
   splitRow,
   type Texts,
   trimBases,
+  type VerifiedDelta,
+  type WrittenRow,
   writeTexts,
 } from './actor-texts.ts';
 import { FIELDS, listEntryPrefixes, writeIndexEntries } from './index-tables.ts';
@@ -132,6 +134,9 @@ const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] 
 /** A group of actors with the same type and the same summary (mainly status, version and state value). */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
 
+/** A committed change, with the full row in place of any delta. `viewDelta` is a smaller form of the row's view. */
+export type AppliedChange = ActorChange & { readonly viewDelta?: VerifiedDelta | undefined };
+
 type ActorRecord = Extract<BackupRecord, { actor: string } | { history: string } | { message: object }>;
 type ActorItem = readonly [
   number,
@@ -175,11 +180,8 @@ export class ActorTables {
     return actor ? dropHeavyDeltas(change, actor.texts) : change;
   }
 
-  /**
-   * Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages.
-   * @returns the same change, with the full row in place of any delta
-   */
-  apply(change: ActorChange, revision: number): ActorChange {
+  /** Applies a committed change to an actor: updates its row and history, and adds or removes outbox messages. */
+  apply(change: ActorChange, revision: number): AppliedChange {
     const { name, row } = change;
     this.outbox.apply(change, revision);
     if (row === undefined) return change;
@@ -188,10 +190,10 @@ export class ActorTables {
       if (before !== null) this.#delete(name, before, revision);
       return change;
     }
-    const whole = this.#advance(change, row, before, revision);
+    const written = this.#advance(change, row, before, revision);
     if (change.delta === undefined) return change;
     const { delta: _, ...rest } = change;
-    return { ...rest, row: whole };
+    return { ...rest, row: written.row, viewDelta: written.viewDelta };
   }
 
   /** Imports one record from a backup. */
@@ -227,7 +229,7 @@ export class ActorTables {
   }
 
   /** Stores an actor's new row, and its history step if the change has one. Returns the row with its full texts. */
-  #advance(change: ActorChange, given: ActorRow, before: Actor | null, revision: number): ActorRow {
+  #advance(change: ActorChange, given: ActorRow, before: Actor | null, revision: number): WrittenRow {
     const { name, timeMs, emitted, step } = change;
     const written = writeTexts(this.#items, change, given, before, revision);
     const { row } = written;
@@ -250,7 +252,7 @@ export class ActorTables {
     if (emitted !== undefined) index = revision;
     const { firstStep, nextStep, singleEnd, open } = history;
     this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open, summary, texts });
-    return row;
+    return written;
   }
 
   /** Returns the number of the oldest base text that a delta of the actor or of its history still refers to. */

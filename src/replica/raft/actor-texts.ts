@@ -29,15 +29,26 @@ export type Texts = {
   readonly details: BasedText | null;
 };
 
+/** A text as its base and a delta whose checksum has been verified. It shares the base with the cache. */
+export type VerifiedDelta = { readonly base: string; readonly delta: TextDelta };
+
 /** An actor's row together with its deltas. In `row`, a text that is stored as a delta may be empty. */
 export type SplitRow = { readonly row: ActorRow; readonly texts: Texts };
+
+/** The full row after a change, and how its texts are stored. `viewDelta` is set if the view was rebuilt from a base. */
+export type WrittenRow = SplitRow & { readonly viewDelta: VerifiedDelta | undefined };
 
 /** The methods of `StateItems` that are needed to read a base text. */
 export type BaseReader = Pick<StateItems, 'get' | 'reportDamage'>;
 
 type BaseItem = readonly [revision: number, text: string];
 /** An actor's `view` or `details` after a change. `isNewBase` means that it must be stored as a new base text. */
-type NextText = { readonly text: string; readonly based: BasedText | null; readonly isNewBase: boolean };
+type NextText = {
+  readonly text: string;
+  readonly based: BasedText | null;
+  readonly isNewBase: boolean;
+  readonly verified?: VerifiedDelta;
+};
 
 const NO_TEXTS: Texts = { firstBase: 0, nextBase: 0, view: null, details: null };
 
@@ -65,7 +76,6 @@ export function readView(items: BaseReader, name: string, base: number, delta: T
 /**
  * Stores an actor's `view` and `details` after a change, writing new base texts where needed.
  * @param row the new row. Where the change has a delta for a text, the delta is used instead
- * @returns the full row, and how its texts are stored
  */
 export function writeTexts(
   items: StateItems,
@@ -73,7 +83,7 @@ export function writeTexts(
   row: ActorRow,
   before: SplitRow | null,
   revision: number,
-): SplitRow {
+): WrittenRow {
   const old = before?.texts ?? NO_TEXTS;
   const advance = (field: 'view' | 'details', base: string, short: number, isCounted: boolean): NextText => {
     const own = delta?.[field] ?? null;
@@ -84,7 +94,9 @@ export function writeTexts(
     }
     const composed = based[1] === null ? own : composeDeltas(based[1], own);
     const weight = based[0] + (isCounted ? measureDelta(composed) : 0);
-    return { text: rebuild(items, base, composed), based: [weight, composed], isNewBase: false };
+    const verified = { base: readBase(items, base), delta: composed };
+    const text = patch(items, base, verified.base, composed);
+    return { text, based: [weight, composed], isNewBase: false, verified };
   };
   // Count a view's delta towards a new base only in a history step, because only those steps delete old bases.
   const view = advance('view', baseName(name, old.nextBase - 1), SHORT_TEXT, step !== undefined);
@@ -96,6 +108,7 @@ export function writeTexts(
   return {
     row: { ...row, view: view.text, details: details.text },
     texts: { firstBase: old.firstBase, nextBase, view: view.based, details: details.based },
+    viewDelta: view.verified,
   };
 }
 
@@ -129,9 +142,14 @@ export function dropHeavyDeltas(change: ActorChange, texts: Texts): ActorChange 
 }
 
 function rebuild(items: BaseReader, base: string, delta: TextDelta | null): string {
+  const text = readBase(items, base);
+  return delta === null ? text : patch(items, base, text, delta);
+}
+
+function readBase(items: BaseReader, base: string): string {
   const item = items.get<BaseItem>(base);
   if (item === undefined) throw items.reportDamage(damaged(`the item ${JSON.stringify(base)} is missing`));
-  return delta === null ? item[1] : patch(items, base, item[1], delta);
+  return item[1];
 }
 
 function patch(items: BaseReader, name: string, before: string, delta: TextDelta): string {

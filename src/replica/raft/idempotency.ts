@@ -35,6 +35,11 @@ type Client = {
 };
 type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults, lastMinute: number];
 type ClientRecord = Extract<BackupRecord, { requests: string }>;
+type RecordOptions = {
+  readonly retentionMs?: number | undefined;
+  /** The caller knows that the key has no record. That saves a search of the disk. */
+  readonly isNewKey?: boolean | undefined;
+};
 
 /** The replicated clock used to expire idempotency records. The leader advances it once a minute through the log. */
 type ClockItem = readonly [index: number, minute: number];
@@ -93,8 +98,9 @@ export class IdempotencyRecords {
     const stored = this.find(key);
     if (stored === null) {
       const outcome = apply();
-      if (!isPlainKey(key)) this.record(key, requestHash, index, outcome);
-      else if (outcome.type !== 'error') this.record(key, requestHash, index, outcome, RETENTION_MS.plain);
+      const result = { index, outcome, hash: requestHash };
+      if (!isPlainKey(key)) this.record(key, result);
+      else if (outcome.type !== 'error') this.record(key, result, { retentionMs: RETENTION_MS.plain });
       return { index, outcome };
     }
     if (stored === 'expired')
@@ -106,12 +112,17 @@ export class IdempotencyRecords {
     return { index: stored.index, outcome: stored.outcome };
   }
 
+  /** Reports whether a client, or a key that its caller chose, has a record. */
+  has(clientId: string): boolean {
+    return this.#changed.has(clientId) || this.#items.get(REQUESTS + clientId) !== undefined;
+  }
+
   /**
    * Returns the stored result of a request, `expired` if the result has been dropped (normally because the client
    * acknowledged it), or null if the request is new.
    */
   find({ clientId, number }: IdempotencyKey): StoredResult | 'expired' | null {
-    if (!this.#changed.has(clientId) && this.#items.get(REQUESTS + clientId) === undefined) return null;
+    if (!this.has(clientId)) return null;
     const { results, ackedBelow } = this.#readClient(clientId);
     const found = results.get(number);
     if (found === undefined) return number < ackedBelow ? 'expired' : null;
@@ -123,13 +134,11 @@ export class IdempotencyRecords {
   /** Stores the result of a request, and deletes the results that its client has acknowledged. */
   record(
     key: IdempotencyKey,
-    requestHash: number,
-    index: number,
-    outcome: Outcome,
-    retentionMs: number = RETENTION_MS.internal,
+    { index, outcome, hash: requestHash }: StoredResult,
+    { retentionMs = RETENTION_MS.internal, isNewKey = false }: RecordOptions = {},
   ): void {
     const { clientId, number, ackedBelow } = key;
-    const client = this.#readClient(clientId);
+    const client = isNewKey ? createClient() : this.#readClient(clientId);
     const { results } = client;
     client.index = index;
     client.lastMinute = computeLastMinute(this.#items, retentionMs);
@@ -208,8 +217,7 @@ export class IdempotencyRecords {
     const changed = this.#changed.get(clientId);
     if (changed !== undefined) return changed;
     const item = this.#items.peek<ClientItem>(REQUESTS + clientId);
-    if (item === undefined)
-      return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
+    if (item === undefined) return createClient();
     const [index, ackedBelow, results, lastMinute] = item;
     return { index, ackedBelow, results: new TransientMap(results), lastMinute, isNew: false };
   }
@@ -259,6 +267,10 @@ export function loadClientRecord(
   const lastMinute = computeLastMinute(items, retentionMs);
   items.set(REQUESTS + clientId, [index, floor, results, lastMinute]);
   items.set(expiryName(lastMinute, `${index}.${position}`), [index, [clientId]] satisfies ExpiryItem);
+}
+
+function createClient(): Client {
+  return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
 }
 
 function readMinute(items: StateItems): number {

@@ -208,6 +208,8 @@ export class StateItems {
       change[3] = isText;
     }
     if (isNew && options?.isCached) this.#cache.set(name, [name, value, isNew, isText]);
+    // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
+    else if (isNew) this.#cache.delete(name);
     this.#move(MOVED_ITEMS);
   }
 

@@ -1,6 +1,6 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
-import { type ActorChange, outcomeOf } from '../../../machines/durable/changes.ts';
+import { outcomeOf } from '../../../machines/durable/changes.ts';
 import { type CommitOperation, decodeChange, encodeChange } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
@@ -30,7 +30,7 @@ import {
   type RegisterType,
   type StoredRegister,
 } from '../register-type.ts';
-import { ActorTables } from './actor-tables.ts';
+import { ActorTables, type AppliedChange } from './actor-tables.ts';
 import { applyRestore, RESTORING, type RestoreStatus, readRestoreStatus } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
 import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
@@ -62,7 +62,7 @@ export type ActorHooks = {
   /** Called before the first entry of each term is applied. */
   onTerm(term: number): void;
   /** Called after a committed change to an actor has been applied. */
-  onCommit(change: ActorChange, index: number, term: number): void;
+  onCommit(change: AppliedChange, index: number, term: number): void;
   /** Called when a restore from a backup begins, starts to abort, or ends. */
   onRestore(): void;
   /** Reads an actor or the step log. Returns null if the read is asynchronous; its result is then reported later. */
@@ -285,14 +285,11 @@ export class ReplicatedState {
     const index = this.revision;
     const change = this.tables.apply(decodeChange(op), index);
     const { request, cause } = change;
-    if (request !== undefined)
-      this.idempotency.record(
-        request.idempotencyKey,
-        request.hash,
-        index,
-        outcomeOf(change),
-        request.retentionMs,
-      );
+    if (request !== undefined) {
+      const { idempotencyKey, hash, retentionMs } = request;
+      const options = { retentionMs, isNewKey: op.isNewKey };
+      this.idempotency.record(idempotencyKey, { index, outcome: outcomeOf(change), hash }, options);
+    }
     if (cause !== undefined)
       this.items.add(STEP_LOG + index, [index, JSON.stringify([index, encodeChange(change)])]);
     this.actors?.onCommit(change, index, term);

@@ -6,11 +6,31 @@ export type Change = {
   readonly index: number;
   readonly value: Json | undefined;
   /** The value, already JSON-encoded. If set, it is used instead of `value`. */
-  readonly text?: string;
+  readonly text?: string | DeferredText;
 };
+
+/** A long text that is built only when a stream needs it. `length` is approximate. */
+export type DeferredText = { readonly length: number; build(): string };
 
 /** A write or deletion as stored in `ChangeHistory`. `value` is the JSON-encoded value, or null for a deletion. */
 export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };
+
+/** A change whose value is built again at each read, so that the history does not hold it. */
+class DeferredChange implements RecordedChange {
+  readonly index: number;
+  readonly key: string;
+  readonly #text: DeferredText;
+
+  constructor(index: number, key: string, text: DeferredText) {
+    this.index = index;
+    this.key = key;
+    this.#text = text;
+  }
+
+  get value(): string {
+    return this.#text.build();
+  }
+}
 
 /** The estimated memory used by one history entry, excluding its key and value. */
 const ENTRY_BYTES = 100;
@@ -60,14 +80,12 @@ export class ChangeHistory {
   }
 
   add({ index, key, value, text }: Change): RecordedChange {
-    const entry = {
-      index,
-      key,
-      value: text ?? (value === undefined ? null : JSON.stringify(value satisfies Json)),
-    };
+    const given = text ?? (value === undefined ? null : JSON.stringify(value satisfies Json));
+    const isDeferred = typeof given === 'object' && given !== null;
+    const entry = isDeferred ? new DeferredChange(index, key, given) : { index, key, value: given };
     this.#open.push(entry);
     this.#latest = index;
-    this.#openBytes += ENTRY_BYTES + key.length + (entry.value?.length ?? 0);
+    this.#openBytes += ENTRY_BYTES + key.length + (given?.length ?? 0);
     if (this.#openBytes >= this.#limitBytes / BLOCKS) this.#closeBlock();
     return entry;
   }

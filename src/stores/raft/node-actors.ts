@@ -1,6 +1,5 @@
 import { filter, map, merge, type Observable } from 'rxjs';
 import {
-  type ActorChange,
   type ActorRow,
   type OutboxMessage,
   readFields,
@@ -17,9 +16,11 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/indexes.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../../actors/record.ts';
+import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
-import type { ActorGroup, ActorTables } from '../../replica/raft/actor-tables.ts';
-import type { Change, RecordedChange } from './change-history.ts';
+import type { ActorGroup, ActorTables, AppliedChange } from '../../replica/raft/actor-tables.ts';
+import type { VerifiedDelta } from '../../replica/raft/actor-texts.ts';
+import type { Change, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
 
 /** Provides read access to the committed actor state on the local node. It never runs user code. */
@@ -167,7 +168,19 @@ export class NodeActors {
 const COUNT_PAGE_SIZE = 2000;
 
 /** Formats a committed actor step for clients, as the actor's new state plus the events that the step emitted. */
-function formatChange({ name, row, emitted = '[]' }: ActorChange, index: number): Change {
-  const text = answerText(index, row?.view ?? DELETED_VIEW, 'emitted', emitted);
+function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, index: number): Change {
+  const view = row?.view ?? DELETED_VIEW;
+  const text =
+    viewDelta === undefined
+      ? answerText(index, view, 'emitted', emitted)
+      : deferAnswer(index, viewDelta, view.length, emitted);
   return { key: name, index, value: null, text };
+}
+
+/** Streams buffer every step, and few steps are read. Whole views would be most of what the garbage collector moves. */
+function deferAnswer(index: number, view: VerifiedDelta, viewLength: number, emitted: string): DeferredText {
+  return {
+    length: viewLength + emitted.length,
+    build: () => answerText(index, applyDelta(view.base, view.delta) as string, 'emitted', emitted),
+  };
 }

@@ -4,6 +4,7 @@ import { encodeChange } from '../../../machines/durable/encoding.ts';
 import {
   decodeIdempotencyKey,
   type IdempotencyKey,
+  isPlainKey,
   type Outcome,
   type ReadActorOperation,
   type StepLogOperation,
@@ -28,11 +29,13 @@ import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { measureDelta } from '../../protocol/delta.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
+import type { AppliedChange } from '../../replica/raft/actor-tables.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
 import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further
@@ -74,7 +77,7 @@ type Ownership = {
  */
 export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
-  readonly commits = new Subject<{ readonly change: ActorChange; readonly index: number }>();
+  readonly commits = new Subject<{ readonly change: AppliedChange; readonly index: number }>();
   readonly #replica: RaftReplica;
   readonly #host: OwnerHost;
   readonly #nonce: string;
@@ -168,7 +171,7 @@ export class RaftActors implements ActorHooks {
     this.#endOwnership();
   }
 
-  onCommit(change: ActorChange, index: number, term: number): void {
+  onCommit(change: AppliedChange, index: number, term: number): void {
     if (this.commits.observed) emit(this.commits, { change, index });
     const ownership = this.#ownership;
     if (ownership?.term !== term) return;
@@ -296,14 +299,27 @@ export class RaftActors implements ActorHooks {
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};
     /** The actors with an uncommitted write that replaces their deltas by a full text. Avoids doing that twice. */
     const rebasing = new Set<string>();
+    /** The number of uncommitted idempotency records, by client id. */
+    const recording = new TransientMap<string, number>();
+    const countRecord = ({ clientId }: IdempotencyKey, by: number) => {
+      const count = (recording.get(clientId) ?? 0) + by;
+      if (count === 0) recording.delete(clientId);
+      else recording.set(clientId, count);
+    };
+    // A numbered key does not qualify: writes of keys share its record, and they do not pass through here.
+    const isNewKey = (key: IdempotencyKey) =>
+      isPlainKey(key) && !recording.has(key.clientId) && !state.idempotency.has(key.clientId);
     const propose = (given: ActorChange, done: (index: number) => void) => {
       const { unappended, callbacks } = this.#ownership as Ownership;
       const { name, sent } = given;
       const change = rebasing.has(name) ? given : tables.dropHeavyDeltas(given);
       if (change !== given) rebasing.add(name);
-      unappended.push(buildEntry(change, term));
+      const key = change.request?.idempotencyKey;
+      unappended.push(buildEntry(change, term, key !== undefined && isNewKey(key)));
+      if (key !== undefined) countRecord(key, 1);
       callbacks.push((index) => {
         if (change !== given) rebasing.delete(name);
+        if (key !== undefined) countRecord(key, -1);
         if (sent !== undefined) onScan([], sent.map(countMessage));
         done(index);
       });
@@ -348,14 +364,14 @@ export class RaftActors implements ActorHooks {
   }
 }
 
-function buildEntry(change: ActorChange, term: number): Entry {
+function buildEntry(change: ActorChange, term: number, isNewKey: boolean): Entry {
   const { row, delta } = change;
   let bytes = bytesOf(change);
   for (const field of ['view', 'details'] as const) {
     const own = delta?.[field];
     if (row && own) bytes += measureDelta(own) - Math.floor((1 - REBUILT_SHARE) * row[field].length);
   }
-  return { term, op: encodeChange(change), origin: null, number: 0, bytes };
+  return { term, op: encodeChange(change, isNewKey), origin: null, number: 0, bytes };
 }
 
 /**

@@ -23,14 +23,18 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
     while (records.clock.isSweeping || index % 2 === 0);
   };
   for (let i = 0; i <= 1.1 * SWEPT_CLIENTS; i += 1)
-    records.record(once(`hour ${i}`), 0, ++index, { type: 'write_ok' });
-  records.record(once('days'), 0, ++index, long, 3 * 24 * 3_600_000);
+    records.record(once(`hour ${i}`), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
+  records.record(
+    once('days'),
+    { index: ++index, outcome: long, hash: 0 },
+    { retentionMs: 3 * 24 * 3_600_000 },
+  );
   records.apply(once('put'), '{}', ++index, () => ({ type: 'write_ok' }));
   const busy = (number: number) => ({ clientId: 'busy-', number, ackedBelow: 1 });
-  records.record(busy(1), 0, ++index, { type: 'write_ok' });
+  records.record(busy(1), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
   expect([...items.scan(EXPIRY)].length).toBeLessThan(SWEPT_CLIENTS / 20);
   advance(50);
-  records.record(busy(2), 0, ++index, { type: 'write_ok' });
+  records.record(busy(2), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
   const keys = [once(`hour ${SWEPT_CLIENTS}`), busy(1), once('put'), once('days')];
   for (const [position, lastMinute] of [60, 110, 1440, 4320].entries()) {
     const kept = () => keys.filter((key) => records.find(key) !== null);
@@ -53,7 +57,7 @@ it('no item grows with the long results of a series, and each is repeated alike 
       : ({ type: 'error', code: 14, text } as const);
   };
   for (let number = 1; number <= 200; number += 1)
-    records.record(numbered(number), 7, number, outcomeOf(number));
+    records.record(numbered(number), { index: number, outcome: outcomeOf(number), hash: 7 });
   records.flush();
   expect(Math.max(...Array.from(items.scan(REQUESTS), (item) => JSON.stringify(item).length))).toBeLessThan(
     30_000,
@@ -64,7 +68,7 @@ it('no item grows with the long results of a series, and each is repeated alike 
       outcome: outcomeOf(number),
       hash: 7,
     });
-  records.record(numbered(201, 201), 7, 201, { type: 'write_ok' });
+  records.record(numbered(201, 201), { index: 201, outcome: { type: 'write_ok' }, hash: 7 });
   records.flush();
   expect([records.find(numbered(200)), [...items.scan(REQUESTS)].length]).toEqual(['expired', 1]);
 });

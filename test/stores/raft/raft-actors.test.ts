@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { encodeIdempotencyKey } from '../../../machines/operations.ts';
+import { ChangeHistory } from '../../../src/stores/raft/change-history.ts';
+import type { ClusterNode } from '../../../src/stores/raft/node.ts';
 import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
@@ -54,6 +56,45 @@ it('the log carries the changes of a long state, and the whole state only when t
   }
   await cluster.restart();
   expect([wholeAt, cluster.stored('a')]).toMatchObject([[1, 61], all(100)]);
+});
+
+it('the buffer of a follower has the steps of a long state, also after the actor is deleted', async () => {
+  const text = 'long '.repeat(400);
+  const machine = createMachine({
+    context: { n: 0, text },
+    on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+  });
+  const cluster = await started(() => machine);
+  const follower = cluster.hosts.find((host) => host !== cluster.leader)?.node?.core as ClusterNode;
+  const buffer = new ChangeHistory(0, 1_000_000);
+  follower.actors.changes.subscribe((change) => change && buffer.add(change));
+  for (let event = 0; event < 3; event += 1) cluster.begin(ADD);
+  cluster.begin({ type: 'remove', actor: 't', id: 'a' });
+  await cluster.run(100);
+  const steps = Array.from(buffer.after(0), ({ value }) => JSON.parse(value as string));
+  expect([cluster.stored('a'), steps.slice(0, 3)]).toMatchObject([
+    [null, null, null],
+    [1, 2, 3].map((n) => ({ context: { n, text } })),
+  ]);
+});
+
+it('the leader marks a plain key as new only if no record of it is stored or on its way', async () => {
+  const cluster = await started(() => counter(1));
+  const marks: boolean[] = [];
+  cluster.leader.node?.applied.subscribe(({ entries }) => {
+    for (const { op } of entries) if (op?.type === 'commit' && op.request) marks.push(op.isNewKey === true);
+  });
+  const begin = (clientId: string, number: number) =>
+    cluster.begin({ ...ADD, once: encodeIdempotencyKey({ clientId, number, ackedBelow: 0 }) });
+  begin('new', 0);
+  // A numbered key with this name has the same record as the plain key.
+  begin('t/a\npending', 1);
+  begin('pending', 0);
+  begin('t/a\nstored', 1);
+  await cluster.run(100);
+  begin('stored', 0);
+  await cluster.run(100);
+  expect(marks).toEqual([true, false, false, false, false]);
 });
 
 it('a leader that is cut off answers nothing, and its steps are gone', async () => {

@@ -8,6 +8,7 @@ import { Scenario } from '../../../src/testing/scenario/scenario.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
+import notes from '../../support/long-context.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { simulateActors } from '../scenario/simulate.ts';
 
@@ -39,6 +40,13 @@ it.each(Object.entries({ order, seats, lease, todo }))(
       expect(simulateActors(model, seed).failure, `seed ${seed}`).toBeNull();
   },
 );
+
+it('long contexts are rebuilt from their deltas under faults', () => {
+  const nemesis = 'kill:leader@0.3,partition@0.3,duplicate:0.05';
+  const options = { nodes: '3', 'time-limit': '4', rate: '60', 'checkpoint-entries': '20', nemesis };
+  for (const seed of seeds(1))
+    expect(simulateActors(notes, seed, options).failure, `seed ${seed}`).toBeNull();
+});
 
 it('a seed repeats a run', () => {
   expect(simulateActors(order, 3).history).toEqual(simulateActors(order, 3).history);
