@@ -1,5 +1,5 @@
+import { scenario } from 'actorum/testing';
 import { assign, createMachine } from 'xstate';
-import { scenario } from '../../src/testing/index.ts';
 
 const lineOf = (number: number) => `line ${number} of a long context, ${(number * 7919).toString(36)} 😀`;
 const linesFrom = (first: number, count: number) =>
