@@ -9,7 +9,7 @@ export type Change = {
   readonly text?: string | DeferredText;
 };
 
-/** A long text that is built only when a stream needs it. `length` is approximate. */
+/** A long text that is built only when a stream needs it. `length` also covers what it holds until then. */
 export type DeferredText = { readonly length: number; build(): string };
 
 /** A write or deletion as stored in `ChangeHistory`. `value` is the JSON-encoded value, or null for a deletion. */

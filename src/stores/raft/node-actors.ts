@@ -177,10 +177,10 @@ function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, i
   return { key: name, index, value: null, text };
 }
 
-/** Streams buffer every step, and few steps are read. Whole views would be most of what the garbage collector moves. */
+/** Streams buffer every step, and few are read. So the buffer shares the base instead of holding a copy of the view. */
 function deferAnswer(index: number, view: VerifiedDelta, viewLength: number, emitted: string): DeferredText {
   return {
-    length: viewLength + emitted.length,
+    length: Math.max(viewLength, view.base.length) + emitted.length,
     build: () => answerText(index, applyDelta(view.base, view.delta) as string, 'emitted', emitted),
   };
 }
