@@ -39,5 +39,5 @@ const TYPES = [
   'CLEAR',
 ];
 
-/** The contexts of the examples are too short for deltas. `actorum sim --actors` also takes this file. */
+/** A scenario with contexts long enough for deltas. `actorum sim --actors` also takes this file. */
 export default scenario({ actors: { notes }, events: { notes: TYPES.map((type) => ({ type })) } });

@@ -44,8 +44,10 @@ it.each(Object.entries({ order, seats, lease, todo }))(
 it('long contexts are rebuilt from their deltas under faults', () => {
   const nemesis = 'kill:leader@0.3,partition@0.3,duplicate:0.05';
   const options = { nodes: '3', 'time-limit': '4', rate: '60', 'checkpoint-entries': '20', nemesis };
-  for (const seed of seeds(1))
-    expect(simulateActors(notes, seed, options).failure, `seed ${seed}`).toBeNull();
+  const runs = seeds(1).map((seed) => simulateActors(notes, seed, options));
+  expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
+  // Some run must take every event, or some kinds of delta are not tested.
+  expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);
 });
 
 it('a seed repeats a run', () => {
