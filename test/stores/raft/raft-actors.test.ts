@@ -81,10 +81,11 @@ it('the buffer of a follower has the steps of a long state, also after the actor
 it('the buffer counts the base that a shortened state still holds', async () => {
   const machine = createMachine({
     context: { text: 'long '.repeat(20_000) },
-    on: { ADD: {}, CUT: { actions: assign({ text: ({ context }) => context.text.slice(0, 1000) }) } },
+    on: { CUT: { actions: assign({ text: ({ context }) => context.text.slice(0, 1000) }) } },
   });
   const cluster = await started(() => machine);
-  await cluster.send('a', 'ADD');
+  cluster.begin({ type: 'create', actor: 't', id: 'a' });
+  await cluster.run(100);
   const buffer = new ChangeHistory(0, 50_000);
   const leader = cluster.leader.node?.core as ClusterNode;
   leader.actors.changes.subscribe((change) => change && buffer.add(change));
