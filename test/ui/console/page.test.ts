@@ -194,6 +194,10 @@ describe.skipIf(executable === null)('the console', () => {
       .poll(() => page.locator('tbody td:first-child').allInnerTexts(), PATIENT)
       .toEqual([expect.stringContaining('p-20')]);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
+    // The live view of the next test follows the latest step, so the retry must be over by then.
+    const headers = { authorization: `Bearer ${READER}` };
+    const readParcel = async () => (await fetch(`${node.url}/actors/parcel/p-20`, { headers })).json();
+    await expect.poll(readParcel, PATIENT).toMatchObject({ value: 'underway' });
   });
 
   it('has the health of the cluster, and the live view below it', async () => {
