@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ClusterHealth } from '../../src/stores/raft/health.ts';
+import { emptyLog } from '../../machines/raft/log.ts';
+import { type ClusterHealth, type HealthHost, HealthMonitor } from '../../src/stores/raft/health.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
@@ -59,7 +60,12 @@ it('a follower is ready only when it has caught up, and says how far it is', asy
   await expect.poll(() => cluster.log('n3'), PATIENCE).toMatch(/n3 (is catching|cannot catch) up/);
   const status = (await (await fetch(`${cluster.url('n1')}/status`)).json()) as ClusterHealth;
   expect(status.members[2]?.lagEntries).toBeGreaterThan(10);
-  expect(await (await ask('/metrics')).text()).toContain('actorum_raft_catching_up 1\n');
+  // The leader's reports share the slow link, so n3 may have no recent one. The writes keep n3 behind meanwhile.
+  const writeAndMeasure = async () => {
+    await write(0);
+    return (await ask('/metrics')).text();
+  };
+  await expect.poll(writeAndMeasure, PATIENCE).toContain('actorum_raft_catching_up 1\n');
   expect((await ask('/ready')).status).toBe(503);
 
   link.bytesPerMs = Number.POSITIVE_INFINITY;
@@ -68,4 +74,37 @@ it('a follower is ready only when it has caught up, and says how far it is', asy
   const applied = /^actorum_raft_applied_index (\d+)/m.exec(await (await ask('/metrics')).text())?.[1];
   expect(Number(applied)).toBeGreaterThanOrEqual(Number(index));
   await expect.poll(() => cluster.log('n3'), PATIENCE).toContain('n3 has caught up');
+});
+
+it('a follower still says how far it is after its election timeout has expired on the slow link', () => {
+  const membership = { voters: ['n1', 'n3'], outgoing: [], learners: [] };
+  const context = {
+    leader: null,
+    term: 1,
+    membership,
+    peers: ['n1'],
+    log: emptyLog(),
+    snapshots: { recovering: 0 },
+  };
+  const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
+  const monitor = new HealthMonitor({ id: 'n3', replica, disk: null } as unknown as HealthHost);
+  const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
+  const follower = {
+    id: 'n3',
+    lagEntries: 70,
+    catchUp: { ...rates, logBytes: 700, snapshot: null, isTooSlow: true },
+  };
+  const report = {
+    version: '1',
+    appliedIndex: 70,
+    hasLog: true,
+    isRecovering: false,
+    disk: null,
+    followers: [follower],
+  };
+  const text = JSON.stringify({ report });
+
+  monitor.takeReports([{ text, bytes: text.length }], 'n1');
+
+  expect(monitor.describe().members[1]).toMatchObject(follower);
 });

@@ -166,7 +166,9 @@ export class HealthMonitor {
   #members(): readonly MemberHealth[] {
     const { id: self, replica } = this.#host;
     const { leader, membership, peers } = replica.raft.snapshot.context;
-    const followers = leader === null ? [] : (this.#reportOf(leader)?.followers ?? []);
+    // A slow link also delays heartbeats, so a follower may know no leader. The leader's last report still holds then.
+    const reporters = leader === null ? peers : [leader];
+    const followers = reporters.flatMap((id) => this.#reportOf(id)?.followers ?? []);
     return [self, ...peers].toSorted().map((id) => {
       const report = this.#reportOf(id);
       const follower = followers.find((one) => one.id === id);
