@@ -290,12 +290,12 @@ export class RecordingCopy {
 
   #prepareGuards(): void {
     const place = new Place(this.#machine.id, 'its guards');
-    const { actions, guards } = this.#machine.implementations;
-    const asking = Object.entries(guards).map(([name, guard]) => [
+    const { implementations } = this.#machine;
+    const asking = Object.entries(implementations.guards).map(([name, guard]) => [
       name,
       this.#questioning(guard, place.at(`"${name}"`)),
     ]);
-    this.#machine.implementations = { actions, guards: Object.fromEntries(asking) };
+    this.#machine.implementations = { ...implementations, guards: Object.fromEntries(asking) };
   }
 
   #questioning(guard: unknown, place: Place): unknown {
