@@ -108,6 +108,8 @@ export type ChangeSink = {
    */
   end(): unknown;
   destroy(): unknown;
+  /** Reports an error to the client. Without this method, an error just ends the stream. */
+  fail?(error: unknown): void;
 };
 
 /** A filter for listing or counting actors. An actor must match every field that is set. */

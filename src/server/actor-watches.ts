@@ -21,8 +21,6 @@ import { beginEvents } from './route-helpers.ts';
 const RECHECK_MS = 60_000;
 
 type ActorSink = ChangeSink & {
-  /** Reports an error to the client. Without this method, an error just ends the stream. */
-  fail?(error: unknown): void;
   /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
   schedule?(decide: () => Promise<void>): void;
 };
@@ -91,6 +89,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
       resume = listener;
       return sink.on(event, () => isDeciding || listener());
     },
+    fail,
     end: () => sink.end(),
     destroy: () => sink.destroy(),
   };

@@ -32,6 +32,11 @@ export class DatabaseFailure extends Error {
   }
 }
 
+/** Reports whether a statement has found damaged data, such as a step with a wrong checksum. A retry cannot succeed. */
+export function isDamage(error: unknown): error is DatabaseFailure {
+  return error instanceof DatabaseFailure && error.code === 'XX001';
+}
+
 /** Thrown by `Database.prepare` if the server is unreachable or still starting, so that a retry may succeed. */
 export class DatabaseAway extends UsageError {}
 

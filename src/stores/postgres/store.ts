@@ -14,6 +14,7 @@ import type { ActorStore, Loaded } from '../../actors/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { isDamage } from './database.ts';
 import { decodeGroup, type Group, SELECT_GROUPS } from './lookups.ts';
 import {
   type ActorColumns,
@@ -558,13 +559,15 @@ export class PostgresStore implements ActorStore {
 
   /**
    * Restores the view (the actor's state as clients see it) in a stored response. A large view is omitted from the
-   * idempotency record, so it is read from the actor's history, if that step still exists.
+   * idempotency record, so it is read from the actor's history, if that step still exists and is intact.
    */
   async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
     const text = `select ${WHOLE_VIEW} as view from $schema.steps s where name = $1 and index = $2`;
     const [step] = await this.#session.retry(() =>
-      this.#session.query<{ view: string }>(text, [toText(name), index]),
+      this.#session
+        .query<{ view: string }>(text, [toText(name), index])
+        .catch((error) => (isDamage(error) ? [] : Promise.reject(error))),
     );
     return { ...outcome, view: fromText(step?.view ?? '') };
   }

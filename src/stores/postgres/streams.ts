@@ -3,7 +3,7 @@ import { changesGone, HttpError, unavailable } from '../../actors/errors.ts';
 import { answerText, nameOf } from '../../actors/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import { type Database, DatabaseFailure } from './database.ts';
+import { type Database, DatabaseFailure, isDamage } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';
 import { mayBeCut } from './schema.ts';
@@ -19,6 +19,8 @@ type Stream = {
   /** True if the write buffer has stayed full since the last keep-alive. The next keep-alive then closes the stream. */
   isStuck: boolean;
 };
+/** The streams of one actor that have the same cursor. */
+type Group = readonly [Stream, ...Stream[]];
 type Step = { place: number; index: number; before: number; view: string; emitted: string };
 type Check = { position: number; is_complete: boolean; is_current: boolean };
 
@@ -112,6 +114,13 @@ export class StepStreams {
     else stream.sink.end();
   }
 
+  #fail(stream: Stream, error: HttpError): void {
+    if (!this.#isReady(stream)) return;
+    this.#remove(stream);
+    if (stream.sink.fail === undefined) stream.sink.end();
+    else stream.sink.fail(error);
+  }
+
   #all(): readonly Stream[] {
     return [...this.#byName.values()].flatMap((streams) => [...streams]);
   }
@@ -163,8 +172,26 @@ export class StepStreams {
       const key = `${stream.index} ${stream.name}`;
       if (alike.get(key)?.push(stream) === undefined) alike.set(key, [stream]);
     }
-    const groups = [...alike.values()] as [Stream, ...Stream[]][];
-    if (groups.length === 0) return;
+    if (alike.size > 0) await this.#readAroundDamage([...alike.values()] as [Stream, ...Stream[]][]);
+  }
+
+  /** One damaged step fails the query for all groups. Halving them finds the streams that need it, and ends only those. */
+  async #readAroundDamage(groups: readonly Group[]): Promise<void> {
+    try {
+      await this.#readGroups(groups);
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      if (groups.length === 1) {
+        for (const stream of groups.flat()) this.#fail(stream, unavailable(error.message));
+        return;
+      }
+      const half = Math.floor(groups.length / 2);
+      await this.#readAroundDamage(groups.slice(0, half));
+      await this.#readAroundDamage(groups.slice(half));
+    }
+  }
+
+  async #readGroups(groups: readonly Group[]): Promise<void> {
     const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
     const steps = await this.#database.rows<Step>('next_steps', values, this.#worker.read);
     // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
