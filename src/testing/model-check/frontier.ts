@@ -1,6 +1,7 @@
-const BLOCK = 1 << 22;
+/** The integers in a block. Each block has twice as many as the one before, from 64 kB up to 16 MB. */
+const BLOCK = { first: 1 << 14, largest: 1 << 22 } as const;
 
-/** A queue of records of integers, in blocks of 16 MB. */
+/** A queue of records of integers, in blocks. */
 export class Frontier {
   readonly #blocks: Int32Array[] = [];
   readonly #ends: number[] = [];
@@ -9,14 +10,15 @@ export class Frontier {
   at = 0;
 
   get bytes(): number {
-    return this.#blocks.length * BLOCK * 4;
+    return this.#blocks.reduce((sum, block) => sum + block.byteLength, 0);
   }
 
   /** Makes room for a record of at most `length` integers. */
   room(length: number): void {
     if (this.at + length > this.block.length) {
       if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.at;
-      this.block = new Int32Array(Math.max(BLOCK, length));
+      const doubled = Math.min(BLOCK.largest, 2 * this.block.length);
+      this.block = new Int32Array(Math.max(BLOCK.first, doubled, length));
       this.#blocks.push(this.block);
       this.at = 0;
     }
@@ -35,6 +37,8 @@ export class Frontier {
   }
 }
 
+const ORIGINS_PER_BLOCK = 1 << 16;
+
 /** How each state was reached first: the number of the state before it, and the step from there. 6 bytes a state. */
 export class Origins {
   readonly #before: Uint32Array[] = [];
@@ -42,14 +46,14 @@ export class Origins {
   #size = 0;
 
   get bytes(): number {
-    return this.#before.length * BLOCK * 6;
+    return this.#before.length * ORIGINS_PER_BLOCK * 6;
   }
 
   add(before: number, step: number): void {
-    const index = this.#size % BLOCK;
+    const index = this.#size % ORIGINS_PER_BLOCK;
     if (index === 0) {
-      this.#before.push(new Uint32Array(BLOCK));
-      this.#steps.push(new Uint16Array(BLOCK));
+      this.#before.push(new Uint32Array(ORIGINS_PER_BLOCK));
+      this.#steps.push(new Uint16Array(ORIGINS_PER_BLOCK));
     }
     const last = this.#before.length - 1;
     (this.#before[last] as Uint32Array)[index] = before;
@@ -61,9 +65,9 @@ export class Origins {
   stepsTo(state: number): readonly number[] {
     const steps: number[] = [];
     for (let at = state; at > 0; ) {
-      const part = Math.floor(at / BLOCK);
-      steps.push((this.#steps[part] as Uint16Array)[at % BLOCK] as number);
-      at = (this.#before[part] as Uint32Array)[at % BLOCK] as number;
+      const part = Math.floor(at / ORIGINS_PER_BLOCK);
+      steps.push((this.#steps[part] as Uint16Array)[at % ORIGINS_PER_BLOCK] as number);
+      at = (this.#before[part] as Uint32Array)[at % ORIGINS_PER_BLOCK] as number;
     }
     return steps.reverse();
   }
