@@ -24,7 +24,7 @@ import { nameOf } from '../../actors/record.ts';
 import type { Shown } from '../../actors/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
-import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
 import { decodeGroup, FIELDS_COLUMN, type Group, lookUp, SELECT_GROUPS, type Select } from './lookups.ts';
 import {
   type ActorColumns,
@@ -58,6 +58,7 @@ const earlier = (bytes: string, order: string) =>
 
 /** Rethrows a database error as an `HttpError` with status 503. Rethrows any other error unchanged. */
 export function asUnavailable(error: unknown): never {
+  if (isDamage(error)) throw unavailable(error.message);
   throw error instanceof DatabaseFailure
     ? unavailable(`the database does not answer: ${error.message}`)
     : error;

@@ -254,7 +254,10 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     expect(saved.slice(-22)).toMatchObject(kept);
     await sql("update $schema.steps set view = replace(view, 'active', 'paused') where base is null");
     await expect(sql('select context from $schema.history')).rejects.toThrow('wrong checksum');
-    expect((await ask('GET', '/actors/long/a/history')).status).toBe(503);
+    expect(await ask('GET', '/actors/long/a/history')).toMatchObject({
+      status: 503,
+      body: { text: expect.stringMatching(/^a step of a history is damaged/) },
+    });
   });
 
   it('keeps its tables from growing', async () => {
