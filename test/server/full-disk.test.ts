@@ -65,8 +65,13 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   expect(refusal?.text).toMatch(/the disk of n2 is almost full.*"applied":false/);
   expect(written.length).toBeGreaterThan(25);
   expect(cluster.log('n2')).toContain('the disk of n2 is almost full');
-  expect((await ask(small, 'GET', '/metrics')).text).toContain('actorum_disk_full 1\n');
-  expect((await ask(large, 'GET', '/status')).text).toMatch(/"warnings":.*the disk of n2/);
+  // A checkpoint may free some pages meanwhile, so the disk is filled again before each look.
+  const fillAndRead = async (url: string, path: string) => {
+    written.push(...(await fill(large, `${written.length}-`)).written);
+    return (await ask(url, 'GET', path)).text;
+  };
+  await expect.poll(() => fillAndRead(small, '/metrics'), PATIENCE).toContain('actorum_disk_full 1\n');
+  await expect.poll(() => fillAndRead(large, '/status'), PATIENCE).toMatch(/"warnings":.*the disk of n2/);
 
   // Another program takes the rest while the node is down.
   await cluster.stop('n2');
