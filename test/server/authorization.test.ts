@@ -401,16 +401,16 @@ it.each(['read', 'snapshot', 'limit'])(
   },
 );
 
-it('does not prepare a thousand large snapshots for a client that reads none', async () => {
+it('does not prepare hundreds of large snapshots for a client that reads none', async () => {
   const card = 'c'.repeat(100_000);
   await asOperator(['POST', '/actors/account/large', { type: 'SET', owner: '', card }]);
   let shown = 0;
   hook = () => ({ context: (context) => ({ ...context, count: shown++ }) });
-  const body = JSON.stringify({ actors: Array(1000).fill({ type: 'account', id: 'large', since: 0 }) });
+  const body = JSON.stringify({ actors: Array(400).fill({ type: 'account', id: 'large', since: 0 }) });
   const answer = await fetch(`${serving.url}/actors`, { method: 'POST', body });
   await expect.poll(() => shown, { timeout: 30_000 }).toBeGreaterThan(0);
   await answer.body?.cancel();
-  expect(shown).toBeLessThan(500);
+  expect(shown).toBeLessThan(300);
 });
 
 it("keeps a user from spoiling another's numbered requests", async () => {

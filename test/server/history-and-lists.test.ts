@@ -30,7 +30,7 @@ it('keeps the latest steps up to the limit of the type, in pages and across rest
   const before = Date.now();
   const types = ['plain', 'long', 'none'];
   const actors = types.map((type) => client.actor(type, 'a'));
-  await Promise.all(types.flatMap((type) => range(1, 110).map(() => ask('POST', `/actors/${type}/a`, ADD))));
+  await Promise.all(actors.flatMap((actor) => range(1, 110).map(() => actor.send(ADD))));
   await restart({ plain: counterWith(), long: limited(20), none: limited(0) });
   const [plain = [], long = [], none] = await Promise.all(actors.map((actor) => actor.history()));
   expect([countsOf(plain), countsOf(long), none]).toEqual([range(11, 110), range(1, 110), []]);

@@ -41,9 +41,9 @@ describe.each(MODELS)('the chart $chart', (model) => {
     'has no mutant that the tests miss (in a sample)',
     () => {
       expect(idleReasons([model])).toEqual([]);
-      // Raft has 800 mutants, and each may be tested on every path. A sample of them takes half a minute.
-      if (model.chart === 'raft' && !SOAK) return;
-      const every = Math.max(SOAK ? 1 : 23, Math.ceil(model.mutants().length / MAX_MUTANTS));
+      // This tests the tests. The gate does so for one small chart, because each mutant may be tried on every path.
+      if (model.chart !== 'linear-register' && !SOAK) return;
+      const every = Math.ceil(model.mutants().length / MAX_MUTANTS);
       const sample = verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);

@@ -48,7 +48,7 @@ it('what a guard prints does not mix with the result of --json', () => {
 });
 
 it('sim finds the bug, and shows the events that led there', async () => {
-  const args = '--actors seats.ts --seed 7 --test-count 50 --jobs 1'.split(' ');
+  const args = '--actors seats.ts --seed 7 --node-count 1 --time-limit 5 --nemesis none'.split(' ');
   expect(await runCommand(simCommand, args, cwd)).toMatchObject({
     status: 1,
     stdout: expect.stringMatching(/events that led there:.*"no seat is booked twice" does not hold/s),

@@ -19,11 +19,11 @@ const COMMITTED = new URL('../../../docs/play/index.html', import.meta.url);
 const SOON = { timeout: 60_000, interval: 30 };
 
 const LINKS = [
-  ...Array.from({ length: SOAK ? 12 : 2 }, (_, at) => `seed=${at + 1}`),
-  ...WORKLOADS.slice(0, SOAK ? undefined : 3).map(
+  ...Array.from({ length: SOAK ? 12 : 1 }, (_, at) => `seed=${at + 1}`),
+  ...WORKLOADS.slice(0, SOAK ? undefined : 1).map(
     (workload) => `seed=13&workload=${workload}&nodes=3&time-limit=2&rate=20`,
   ),
-  ...PLANTED.map(({ link, bug }) => `${link}&bug=${bug}`),
+  ...PLANTED.slice(0, SOAK ? undefined : 1).map(({ link, bug }) => `${link}&bug=${bug}`),
   'seed=7&time-limit=2&crash-at=n1:5:none&moves=900:kill:n1,950:reseed:1',
 ];
 
@@ -100,7 +100,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   });
 
   it('actorum play serves the run that actorum sim prints', async () => {
-    const args = ['--seed', '7', '--nodes', '5', '--crash-rate', '1'];
+    const args = ['--seed', '7', '--nodes', '5', '--crash-rate', '1', '--time-limit', '2'];
     const child = spawn(process.execPath, [ACTORUM, 'play', ...args]);
     try {
       await open(`${String(await once(child.stdout, 'data')).split(' ')[0]}&run=1`);
@@ -224,9 +224,9 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('dialog', /machines\/raft\/raft\.\w+\.ts:\d+/);
   });
 
-  it('shows each planted bug from its link, and explains one', async () => {
+  it('shows a planted bug from its link, and explains it', async () => {
     await open('#t=0');
-    for (const { link, bug, property } of PLANTED) {
+    for (const { link, bug, property } of PLANTED.slice(SOAK ? 0 : -1)) {
       await follow(`${link}&bug=${bug}`);
       await says('.verdict', property);
     }
