@@ -112,10 +112,10 @@ export class Replay {
       (one) => one.kind === 'sometimes' && !copies.some(({ held }) => held.has(one)),
     );
     const untaken = new Set(
-      this.#scenario.copy(null).events.map(({ to, event }) => `${splitName(to)[0]} take ${event.type}`),
+      this.#scenario.copy(null).events.map(({ to, event }) => `${splitName(to)[0]} taking ${event.type}`),
     );
     for (const [actor, versions] of this.#versions)
-      for (const { event } of versions) untaken.delete(`${splitName(actor)[0]} take ${event.type}`);
+      for (const { event } of versions) untaken.delete(`${splitName(actor)[0]} taking ${event.type}`);
     return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
   }
 
