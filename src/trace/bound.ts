@@ -58,11 +58,18 @@ function plainOf(value: object): unknown {
   if (typeof sessionId === 'string') return `actor ${(value as { readonly id?: string }).id ?? sessionId}`;
   if (typeof nodeName === 'string') return `<${nodeName.toLowerCase()}>`;
   if (value instanceof Error) return `${value.name}: ${value.message}`;
-  if (value instanceof Map) return Object.fromEntries([...value].map(([key, item]) => [String(key), item]));
+  if (value instanceof Map) return convertMap(value);
   if (value instanceof Set) return [...value];
   if (ArrayBuffer.isView(value)) return `${value.constructor.name} of ${value.byteLength} bytes`;
   if (typeof toJSON === 'function') return toJSON.call(value);
   return Object.keys(value).length === 0 ? value.constructor.name : value;
+}
+
+/** A map as an object. If a key is an object itself, it has no useful text, so the map becomes a list of pairs. */
+function convertMap(map: ReadonlyMap<unknown, unknown>): object {
+  const pairs = [...map];
+  if (pairs.some(([key]) => typeof key === 'object' && key !== null)) return pairs;
+  return Object.fromEntries(pairs.map(([key, item]) => [String(key), item]));
 }
 
 function fieldsOf(

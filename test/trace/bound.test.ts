@@ -35,6 +35,14 @@ describe('bounded', () => {
     );
   });
 
+  it('shows a map with object keys as its pairs, also if a key cannot become a text', () => {
+    const pairs = [
+      [{ id: 1 }, 'a'],
+      [{ toString: '' }, 'b'],
+    ] as const;
+    expect(bounded(new Map<object, string>(pairs))).toEqual(pairs);
+  });
+
   it('says what it has omitted', () => {
     expect(bounded('x'.repeat(5000))).toBe(`${'x'.repeat(160)}… (5000 characters)`);
     expect(bounded(Array.from({ length: 100 }, (_, i) => i))).toEqual([0, 1, 2, 3, 4, 5, 6, 7, '… 92 more']);
