@@ -51,7 +51,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     if (holder !== null) {
       throw new UsageError(
         `${directory} is in use by process ${holder}`,
-        'stop that process first, or inspect a copy of the directory',
+        'stop that process first; if this is a copy of its directory, delete the holder.* files of the copy',
       );
     }
     const files = ['data.mdb', 'journal.0', 'journal.1'].map((name) => join(directory, name));
