@@ -77,12 +77,13 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
 
 it.runIf(hasPostgres)('reads nothing after a pause that is longer than its lease', async () => {
   const { store, storeSchema } = await newSchema();
-  const node = await worker({ store, storeSchema, leaseMs: 1200 });
+  // The process pauses within the request. So the read comes before the timer that notices the end of the lease.
+  const authorize = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1250) === 'timed-out';
+  const node = await worker({ store, storeSchema, leaseMs: 1200, authorize });
   // The lock stands for a missing standby: no renewal ends, and reads still do.
   const blocker = new pg.Client(store);
   await blocker.connect();
   onTestFinished(() => blocker.end());
   await blocker.query(`begin; lock ${storeSchema}.sessions in share mode`);
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1250);
   expect((await fetch(`${node.url}/actors/register/a`)).status).toBe(503);
 });
