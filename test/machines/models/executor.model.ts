@@ -137,6 +137,7 @@ const reference: Reference<Machine> = () => {
     }
     assert.deepEqual(effects, said);
     assert.equal(after.value, state);
+    if (state !== 'backingOff' && state !== 'stopped') assert.equal(after.context.ticks, ticks);
     assert.deepEqual(after.context.suspects.map(nameOf), suspects);
   };
 };

@@ -84,6 +84,16 @@ export function sending(bounds: Bounds): Model<Machine> {
   };
 }
 
+/** The same leader, which stays in office and never gives up a transfer. So snapshots are also sent during one. */
+export function sendingInTransfer(bounds: Bounds): Model<Machine> {
+  const model = sending(bounds);
+  const endings = ['term.seen', 'quorum.timeout', 'transfer.timeout'];
+  return {
+    ...model,
+    events: (snapshot) => [...model.events(snapshot)].filter(({ type }) => !endings.includes(type)),
+  };
+}
+
 function isProgressOfN2({ context }: Snapshot, event: Event): boolean {
   if (event.type !== 'append.response' || event.from !== 'n2' || !event.success) return false;
   return event.index > (context.progress.n2?.match ?? 0);

@@ -6,7 +6,7 @@ import type { Membership } from '../../../machines/raft/types.ts';
 import type { Model } from '../../../src/testing/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { restored } from '../../support/raft-chart.ts';
-import { changing, compacting, sending } from './raft.compacted.ts';
+import { changing, compacting, sending, sendingInTransfer } from './raft.compacted.ts';
 import { type Bounds, raftDomain } from './raft.domain.ts';
 import { isDefended, isHeard } from './raft.parts.ts';
 import { raftReference } from './raft.reference.ts';
@@ -227,6 +227,7 @@ const subject: Subject<Machine> = {
     { model: founding(WIDE), seed: 9, count: some(50), steps: 30 },
     { model: stalling(WIDE), seed: 8, count: some(20), steps: 120 },
     { model: sending(WIDE), seed: 4, count: some(30), steps: 150 },
+    { model: sendingInTransfer(WIDE), seed: 2, count: some(10), steps: 150 },
     { model: compacting(WIDE), seed: 5, count: some(30), steps: 100 },
     {
       model: changing({ ...MOVING, changes: CHANGES.slice(0, 2) }, [IN_CHANGE, LEAVING, SHRINKING]),
@@ -260,8 +261,8 @@ const subject: Subject<Machine> = {
       'without it the root counts the event like any other unhandled one',
     'follower.following vote.request #2: removed':
       'without it the root answers, with the same guard and the same refusal',
-    'leader turn.ended: leads to leader.establishing':
-      'only the state establishing uses this handler, and it stays in the same state',
+    'leader.serving change.requested #1 [mayChange]: leads to leader.establishing':
+      'an established leader with a change in progress goes on to changing in the same step',
     'leader.serving turn.ended: leads to leader.establishing': PASSES_THROUGH,
     'leader.serving change.requested #2 [changesNothing]: leads to leader.establishing': PASSES_THROUGH,
     'leader.establishing (always) #2 [isEstablished]: leads to leader.changing': NO_CHANGE,
