@@ -132,6 +132,8 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     const live = new LiveActor(owner.types, owner.types.get('m0') as ActorType, NAME, STILL);
     expect(owner.rows.has(NAME), `${where}: ${owner.notices}`).toBe(true);
     load(live, owner.rows.get(NAME)?.[1] as never);
+    // A durable actor keeps an event that its machine does not know, and a stock actor takes it. They may differ from here.
+    if (owner.notices.some((text) => text.includes('as undelivered'))) return move;
     expect(owner.notices, where).toEqual([]);
     expect(describe(live.root as never), where).toBe(describe(stock as never));
     expect(

@@ -202,6 +202,11 @@ it('no event vanishes or arrives twice, whatever deploys, crashes and pauses com
       await owner.run(ms);
     }
     await owner.failover(teller, inbox(TYPES));
+    if (owner.notices.some((text) => text.includes('owners have begun this step'))) {
+      // Five crashes within one step count as its fault. Its event then stays in the outbox.
+      expect(owner.outbox.size).toBeGreaterThan(0);
+      return;
+    }
     for (const name of ['inbox/a', 'inbox/a/b']) {
       await owner.ask(name, { type: 'resume' });
       const messages = owner.committed.flatMap(({ sent = [] }) => sent.filter(({ to }) => to === name));
