@@ -2,9 +2,10 @@ import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
 import * as newest from 'xstate';
 import * as oldest from 'xstate-oldest';
-import type { ActorType } from '../../src/actors/actor-types.ts';
+import { type ActorType, knowsEvent } from '../../src/actors/actor-types.ts';
 import { LiveActor } from '../../src/actors/live-actor.ts';
 import { load } from '../../src/actors/persistence.ts';
+import { machineOf } from '../../src/actors/xstate-internals.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { Tape } from '../runtime/accelerate/tape.ts';
@@ -55,6 +56,9 @@ function describe(root: Ref): string {
   return inspect(all, { depth: null, breakLength: 150, maxArrayLength: null });
 }
 
+/** Seeds in which a delayed event is kept as undelivered. */
+const WITH_DEAD_LETTERS = [61, 117];
+
 /** Returns the number of comparisons. */
 async function compare(x: typeof newest, seed: number): Promise<number> {
   const prng = new Prng(seed);
@@ -70,9 +74,21 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
   };
   let events = 0;
   const stock = x.createActor(randomSystem(x, new Tape(bytes), stockWorld), { input: { id: 'a' }, clock });
-  const system = stock.system as unknown as { _relay(source: Ref, target: Ref, event: object): void };
+  const system = stock.system as unknown as {
+    _relay(source: Ref, target: Ref, event: newest.EventObject): void;
+  };
   const { _relay } = system;
+  let isDelayed = false;
+  let hasWithheld = false;
   system._relay = (source, target, event) => {
+    // A durable actor keeps a delayed event that its receiver does not know. A stock receiver would ignore it, but
+    // still publish a snapshot, which its parent's `onSnapshot` would take.
+    const machine = isDelayed ? machineOf((target as { logic?: unknown }).logic) : null;
+    isDelayed = false;
+    if (machine !== null && !knowsEvent(machine, event.type)) {
+      hasWithheld = true;
+      return;
+    }
     // XState ignores an event for a stopped actor, too, but its development build warns.
     if (++events <= MAX_EVENTS && target._processingStatus !== 2) _relay(source, target, event);
   };
@@ -96,6 +112,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
       for (const timer of timers.filter((one) => one.dueMs === dueMs)) {
         if (!timers.includes(timer)) continue;
         clock.clearTimeout(timer);
+        isDelayed = true;
         timer.fire();
       }
       return events > MAX_EVENTS ? null : owner.settle();
@@ -132,9 +149,10 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     const live = new LiveActor(owner.types, owner.types.get('m0') as ActorType, NAME, STILL);
     expect(owner.rows.has(NAME), `${where}: ${owner.notices}`).toBe(true);
     load(live, owner.rows.get(NAME)?.[1] as never);
-    // A durable actor keeps an event that its machine does not know, and a stock actor takes it. They may differ from here.
-    if (owner.notices.some((text) => text.includes('as undelivered'))) return move;
-    expect(owner.notices, where).toEqual([]);
+    expect(
+      owner.notices.filter((text) => !hasWithheld || !text.includes('as undelivered')),
+      where,
+    ).toEqual([]);
     expect(describe(live.root as never), where).toBe(describe(stock as never));
     expect(
       owner.committed.flatMap((change) => JSON.parse(change.emitted ?? '[]')),
@@ -157,7 +175,10 @@ it.each([
   'a durable actor equals a stock actor of the %s supported XState',
   async (_, x, count) => {
     const { SEED } = process.env;
-    const seeds = SEED === undefined ? Array.from({ length: count * MORE }, (_, i) => i + 1) : [Number(SEED)];
+    const seeds =
+      SEED === undefined
+        ? [...WITH_DEAD_LETTERS, ...Array.from({ length: count * MORE }, (_, i) => i + 1)]
+        : [Number(SEED)];
     let compared = 0;
     for (const seed of seeds) compared += await compare(x, seed);
     expect(compared).toBeGreaterThan(SEED === undefined ? 8 * seeds.length : 0);

@@ -11,6 +11,7 @@ import {
 import type { MessageQuery, OutboxMessage } from '../../machines/durable/changes.ts';
 import { knowsEvent } from '../../src/actors/actor-types.ts';
 import { Outbox } from '../../src/actors/outbox.ts';
+import { formatName } from '../../src/actors/step.ts';
 import { MORE } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
 
@@ -202,12 +203,13 @@ it('no event vanishes or arrives twice, whatever deploys, crashes and pauses com
       await owner.run(ms);
     }
     await owner.failover(teller, inbox(TYPES));
-    if (owner.notices.some((text) => text.includes('owners have begun this step'))) {
-      // Five crashes within one step count as its fault. Its event then stays in the outbox.
-      expect(owner.outbox.size).toBeGreaterThan(0);
-      return;
-    }
     for (const name of ['inbox/a', 'inbox/a/b']) {
+      // Five crashes within one step count as its fault. If that step would create the receiver, an operator must.
+      const isBlamed = owner.notices.some((text) => text.startsWith(`${formatName(name)} fails on`));
+      if (isBlamed && !owner.rows.has(name)) {
+        await owner.create(name);
+        await owner.settle();
+      }
       await owner.ask(name, { type: 'resume' });
       const messages = owner.committed.flatMap(({ sent = [] }) => sent.filter(({ to }) => to === name));
       const sent = messages.map(({ event }) => JSON.parse(event).n as number);
@@ -217,7 +219,17 @@ it('no event vanishes or arrives twice, whatever deploys, crashes and pauses com
     }
     expect(owner.outbox.size).toBe(0);
   });
-  await fc.assert(property, { numRuns: 40 * MORE });
+  const crashes = [7, 8, 0, 0, 3].map((ms) => [{ deploy: [] }, ms]);
+  const nothing = { to: 'inbox/a', types: [] };
+  const crashLoop = [
+    [{ to: 'inbox/a', types: ['A'] }, 2],
+    ...crashes,
+    [nothing, 6],
+    [{ deploy: [] }, 0],
+    [{ deploy: [] }, 6],
+    [nothing, 3],
+  ];
+  await fc.assert(property, { numRuns: 40 * MORE + 1, examples: [[crashLoop as never]] });
 });
 
 it('the senders of a full mailbox wait, and lose nothing', async () => {

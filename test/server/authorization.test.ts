@@ -410,7 +410,7 @@ it('does not prepare hundreds of large snapshots for a client that reads none', 
   const answer = await fetch(`${serving.url}/actors`, { method: 'POST', body });
   await expect.poll(() => shown, { timeout: 30_000 }).toBeGreaterThan(0);
   await answer.body?.cancel();
-  expect(shown).toBeLessThan(300);
+  expect(shown).toBeLessThan(200);
 });
 
 it("keeps a user from spoiling another's numbered requests", async () => {
