@@ -10,6 +10,7 @@ import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { sourceOf } from '../../../src/testing/simulator/report.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 import { LAYOUT, type Layout } from '../../support/layout.ts';
+import { soakOnly } from '../../support/more.ts';
 import { violatedRun } from './violated-run.ts';
 
 const executable = findBrowser();
@@ -34,22 +35,22 @@ describe.skipIf(executable === null)(
       return pathToFileURL(file).href;
     };
 
-    it.each([
-      [400, 'light'],
-      [1600, 'dark'],
-    ] as const)('sends no requests, and fits into %i px, %s', async (width, colorScheme) => {
-      const address = write('violated.html', reportPage([violatedRun()]));
-      const tab = await browser.newPage({ viewport: { width, height: 900 }, colorScheme });
-      const { requests, errors } = watch(tab);
-      await tab.goto(address, { waitUntil: 'load' });
-      const found = await tab.evaluate<Layout>(LAYOUT);
-      await tab.close();
-      expect(requests).toEqual([address]);
-      expect(errors).toEqual([]);
-      expect(found.width).toBeLessThanOrEqual(width);
-      expect(found.overlaps).toEqual([]);
-      expect(found.outside).toEqual([]);
-    });
+    it.each([[400, 'light'], ...soakOnly([1600, 'dark'] as const)] as const)(
+      'sends no requests, and fits into %i px, %s',
+      async (width, colorScheme) => {
+        const address = write('violated.html', reportPage([violatedRun()]));
+        const tab = await browser.newPage({ viewport: { width, height: 900 }, colorScheme });
+        const { requests, errors } = watch(tab);
+        await tab.goto(address, { waitUntil: 'load' });
+        const found = await tab.evaluate<Layout>(LAYOUT);
+        await tab.close();
+        expect(requests).toEqual([address]);
+        expect(errors).toEqual([]);
+        expect(found.width).toBeLessThanOrEqual(width);
+        expect(found.overlaps).toEqual([]);
+        expect(found.outside).toEqual([]);
+      },
+    );
 
     it('shows everything without its script', async () => {
       const address = write('still.html', reportPage([violatedRun()]));

@@ -289,7 +289,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.close();
   });
 
-  it('shows active states in readable colours, in light and dark mode', async () => {
+  it.runIf(SOAK)('shows active states in readable colours, in light and dark mode', async () => {
     const { url } = recorded();
     for (const colorScheme of ['light', 'dark'] as const) {
       const page = await browser.newPage({ viewport: WHOLE_PAGE, colorScheme });
@@ -321,7 +321,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     },
   );
 
-  it('fits on a phone, and a touch on the timeline moves through the run', async () => {
+  it.runIf(SOAK)('fits on a phone, and a touch on the timeline moves through the run', async () => {
     const page = await browser.newPage({ viewport: { width: 400, height: 850 }, hasTouch: true });
     await page.goto(recorded().url);
     await page.waitForSelector('.crown');

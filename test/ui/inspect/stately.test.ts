@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { createWebSocketReceiver } from '@statelyai/inspect';
 import { createInspectorServer } from '@statelyai/inspect/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -94,7 +95,10 @@ function replay(messages: readonly Message[]) {
     const machine = machines.get(sessionId);
     if (machine === undefined) throw new Error(`${sessionId} has a ${type} before its announcement`);
     if (snapshot === undefined) continue;
-    expect(machine.resolveState({ value: snapshot.value, context: {} }).value).toEqual(snapshot.value);
+    const isNewState =
+      type === '@xstate.actor' || !isDeepStrictEqual(snapshots[sessionId]?.value, snapshot.value);
+    if (isNewState)
+      expect(machine.resolveState({ value: snapshot.value, context: {} }).value).toEqual(snapshot.value);
     snapshots[sessionId] = snapshot;
   }
   return snapshots;

@@ -224,9 +224,9 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('dialog', /machines\/raft\/raft\.\w+\.ts:\d+/);
   });
 
-  it('shows a planted bug from its link, and explains it', async () => {
+  it.runIf(SOAK)('shows a planted bug from its link, and explains it', async () => {
     await open('#t=0');
-    for (const { link, bug, property } of PLANTED.slice(SOAK ? 0 : -1)) {
+    for (const { link, bug, property } of PLANTED) {
       await follow(`${link}&bug=${bug}`);
       await says('.verdict', property);
     }
