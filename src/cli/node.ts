@@ -1,3 +1,4 @@
+import type { Readable, Writable } from 'node:stream';
 import { map } from 'rxjs';
 import { MODES } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
@@ -6,7 +7,7 @@ import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { monotonicMs, monotonicOriginMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { freshSeed, randomId } from '../host/entropy.ts';
 import { createLogger, LOG_LEVELS, type Logger } from '../host/log.ts';
-import { serveStdio } from '../host/stdio.ts';
+import { type SignalSource, serveStdio } from '../host/stdio.ts';
 import { FaultHandler, slowed } from '../maelstrom/fault-handler.ts';
 import { HANDLERS } from '../maelstrom/handlers/index.ts';
 import { Node } from '../maelstrom/node.ts';
@@ -168,20 +169,36 @@ function readOptions(args: readonly string[]) {
   };
 }
 
-/** Runs a node on this process's stdin and stdout until its input ends. Resolves with the exit code. */
-export function nodeCommand(args: readonly string[]): Promise<number> {
+/** The streams and signals of a node: those of `process`, or replacements in tests. */
+export type NodeEnvironment = SignalSource & {
+  readonly stdin: Readable;
+  readonly stdout: Writable;
+  readonly stderr: Writable;
+};
+
+/** Runs a node on stdin and stdout until its input ends. Resolves with the exit code. */
+export function nodeCommand(
+  args: readonly string[],
+  environment: NodeEnvironment = process,
+): Promise<number> {
   const options = readOptions(args);
   if (options === null) return Promise.resolve(0);
-  const log = createLogger(options.logLevel);
+  const log = createLogger(options.logLevel, (line) => environment.stderr.write(line));
   log.info(`seed ${options.seed}`);
   stepWithStockXState(!options.accelerate);
-  return options.watched === null ? serve(options, log, null) : serveWatched(options, options.watched, log);
+  if (options.watched === null) return serve(options, environment, log, null);
+  return serveWatched(options, environment, options.watched, log);
 }
 
 type NodeCommandOptions = NonNullable<ReturnType<typeof readOptions>>;
 
 /** Runs the node, and records everything that happens in a trace or a live page. */
-async function serveWatched(options: NodeCommandOptions, watched: Watched, log: Logger): Promise<number> {
+async function serveWatched(
+  options: NodeCommandOptions,
+  environment: NodeEnvironment,
+  watched: Watched,
+  log: Logger,
+): Promise<number> {
   const { seed, workload } = options;
   const startMs = monotonicMs();
   const command = `actorum node --workload ${workload} --seed ${seed}`;
@@ -190,12 +207,22 @@ async function serveWatched(options: NodeCommandOptions, watched: Watched, log: 
   // The address of the page is always printed, whatever the log level.
   const observers = await openObservers(watched, run, warnAs('node'));
   const tracer = observers.createTracer(() => monotonicMs() - startMs);
-  const code = await serve(options, log, new NodeTracer(tracer, { messages: watched.wantsMessages }));
+  const code = await serve(
+    options,
+    environment,
+    log,
+    new NodeTracer(tracer, { messages: watched.wantsMessages }),
+  );
   await observers.close();
   return code;
 }
 
-async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTracer | null): Promise<number> {
+async function serve(
+  options: NodeCommandOptions,
+  environment: NodeEnvironment,
+  log: Logger,
+  tracer: NodeTracer | null,
+): Promise<number> {
   const storage =
     options.dataDir === undefined
       ? volatileStorage()
@@ -212,8 +239,9 @@ async function serve(options: NodeCommandOptions, log: Logger, tracer: NodeTrace
       (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || stdio.isBehind),
     );
     const stdio = serveStdio({
-      input: process.stdin,
-      output: process.stdout,
+      input: environment.stdin,
+      output: environment.stdout,
+      signals: environment,
       lineLimitBytes: LINE_LIMIT_BYTES,
       onLines: take,
       onEnd(reason) {

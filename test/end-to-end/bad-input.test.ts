@@ -1,17 +1,25 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SOAK } from '../support/more.ts';
+import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
+import type { PipedNode } from './piped-node.ts';
 
-let node: NodeProcess;
+let node: PipedNode;
 let number = 100;
 
 beforeEach(() => {
-  node = new NodeProcess();
+  node = startPipedNode();
 });
 
-afterEach(() => {
-  node.child.kill('SIGKILL');
-});
+afterEach(() => node.kill());
+
+/** Replaces the node by a real process, for a test of its pipes, signals or exit. */
+function useProcess(): NodeProcess {
+  node.kill();
+  const real = new NodeProcess();
+  node = real;
+  return real;
+}
 
 /** Checks that the node still works: a new write can be read back. */
 async function expectServing(): Promise<void> {
@@ -24,6 +32,7 @@ async function expectServing(): Promise<void> {
 
 describe('lin-kv as its specification describes it', () => {
   it('answers the sample requests line by line', async () => {
+    useProcess();
     node.sendLines(
       '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}',
       '{"src":"c1","dest":"n1","body":{"type":"write","msg_id":2,"key":"x","value":1}}',
@@ -246,6 +255,7 @@ describe('after bad input, the node still serves', () => {
   });
 
   it('discards a line of 20 MB and keeps one of 8 MB', async () => {
+    useProcess().init();
     const write = (msgId: number, length: number) => ({
       type: 'write',
       msg_id: msgId,
@@ -264,7 +274,7 @@ describe('after bad input, the node still serves', () => {
       '{"src":"c1","dest":"n1","body":{"type":"echo","msg_id":2,"echo":"żółć 🎈"}}\r\n',
     );
     for (const byte of bytes) {
-      node.child.stdin.write(Buffer.of(byte));
+      node.stdin.write(Buffer.of(byte));
       await new Promise(setImmediate);
     }
     expect((await node.reply(2)).body.echo).toBe('żółć 🎈');
@@ -288,20 +298,22 @@ describe('a node exits', () => {
 
   it('with 0 when its input ends, after it has answered all requests, also a last line without a line end', async () => {
     node.init();
-    node.child.stdin.write('{"src":"c1","dest":"n1","body":{"type":"write","msg_id":2,"key":1,"value":2}}');
+    node.stdin.write('{"src":"c1","dest":"n1","body":{"type":"write","msg_id":2,"key":1,"value":2}}');
     expect(await node.end()).toBe(0);
     expect(node.messages().map((message) => message.body.type)).toEqual(['init_ok', 'write_ok']);
   });
 
   it.each(['SIGTERM', 'SIGINT'] as const)('with 0 on %s', async (signal) => {
+    const { child } = useProcess();
     node.init();
     await expectServing();
-    node.child.kill(signal);
+    child.kill(signal);
     expect(await node.exit()).toBe(0);
     expect(node.output).toHaveLength(3);
   });
 
   it('with 0 when its peers do not answer, and drops the requests that wait for them', async () => {
+    useProcess();
     node.init(['n1', 'n2', 'n3']);
     await node.reply(1);
     node.send({ type: 'write', msg_id: 2, key: 1, value: 2 });
@@ -310,9 +322,10 @@ describe('a node exits', () => {
   });
 
   it('with 0 and no error text when the reader of its output exits', async () => {
+    const { child } = useProcess();
     node.init();
     await node.reply(1);
-    node.child.stdout.destroy();
+    child.stdout.destroy();
     const poke = setInterval(() => node.send({ type: 'echo', msg_id: 2, echo: 1 }), 20);
     const code = await node.exit();
     clearInterval(poke);

@@ -1,8 +1,10 @@
-import { type Body, NodeProcess } from './node-process.ts';
+import { startPipedNode } from './inner-node.ts';
+import { NodeProcess } from './node-process.ts';
+import type { Body, PipedNode } from './piped-node.ts';
 
-/** Real nodes, connected by a network that a test can partition. */
-export class ProcessCluster {
-  readonly #nodes = new Map<string, NodeProcess>();
+/** Nodes, connected by a network that a test can partition. Those with a directory or a wrapper are always real processes. */
+export class PipedCluster {
+  readonly #nodes = new Map<string, PipedNode>();
   readonly #names: readonly string[];
   readonly #argsOf: (name: string) => readonly string[];
   readonly #cut = new Set<string>();
@@ -28,7 +30,9 @@ export class ProcessCluster {
    * @param wrapper a program that starts the node, with its first arguments
    */
   async start(name: string, wrapper: readonly string[] = []): Promise<void> {
-    const node = new NodeProcess(this.#argsOf(name), wrapper);
+    const args = this.#argsOf(name);
+    const needsProcess = wrapper.length > 0 || args.includes('--data-dir');
+    const node = needsProcess ? new NodeProcess(args, wrapper) : startPipedNode(args);
     this.#nodes.set(name, node);
     node.onLine((line) => {
       const { src, dest, body } = JSON.parse(line) as { src: string; dest: string; body: Body };
@@ -74,11 +78,11 @@ export class ProcessCluster {
     this.#cut.clear();
   }
 
-  /** Ends a node with SIGKILL. */
+  /** Kills a node, and waits for its end. */
   async kill(name: string): Promise<void> {
     const node = this.#node(name);
     this.#nodes.delete(name);
-    node.child.kill('SIGKILL');
+    node.kill();
     await node.exit();
   }
 
@@ -90,10 +94,10 @@ export class ProcessCluster {
   }
 
   killAll(): void {
-    for (const node of this.#nodes.values()) node.child.kill('SIGKILL');
+    for (const node of this.#nodes.values()) node.kill();
   }
 
-  #node(name: string): NodeProcess {
+  #node(name: string): PipedNode {
     const node = this.#nodes.get(name);
     if (node === undefined) throw new Error(`${name} does not run`);
     return node;

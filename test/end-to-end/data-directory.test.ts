@@ -16,13 +16,15 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
+import type { PipedNode } from './piped-node.ts';
 
-// The data directory of a real node: only one process can use it, and damage in its files is detected.
+// The data directory of a node: only one process can use it, and damage in its files is detected.
 
 let root: string;
 let directory: string;
-const running: NodeProcess[] = [];
+const running: PipedNode[] = [];
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'actorum-directory-'));
@@ -31,14 +33,20 @@ beforeEach(() => {
 
 afterEach(async () => {
   for (const node of running.splice(0)) {
-    node.child.kill('SIGKILL');
+    node.kill();
     await node.exit();
   }
   rmSync(root, { recursive: true });
 });
 
-function node(...args: readonly string[]): NodeProcess {
-  const started = new NodeProcess(['--data-dir', directory, ...args]);
+function node(...args: readonly string[]): PipedNode {
+  const started = startPipedNode(['--data-dir', directory, ...args]);
+  running.push(started);
+  return started;
+}
+
+function realNode(): NodeProcess {
+  const started = new NodeProcess(['--data-dir', directory]);
   running.push(started);
   return started;
 }
@@ -80,7 +88,7 @@ async function inspectData(...args: readonly string[]) {
 
 describe('only one process can use a directory', () => {
   it('of two nodes started at once, one serves, and the other names the process that uses the directory', async () => {
-    const pair = [node(), node()];
+    const pair = [realNode(), realNode()];
     for (const one of pair) one.init();
     const loser = await Promise.race(pair.map((one) => one.exit().then(() => one)));
     const winner = pair.find((one) => one !== loser) as NodeProcess;
@@ -95,7 +103,7 @@ describe('only one process can use a directory', () => {
   });
 
   it('another node can use the directory after kill -9', async () => {
-    const first = node();
+    const first = realNode();
     first.init();
     await first.reply(1);
     first.child.kill('SIGKILL');
@@ -122,7 +130,7 @@ describe('a directory is private', () => {
     'holder.1': 0o600,
   };
 
-  async function start(): Promise<NodeProcess> {
+  async function start(): Promise<PipedNode> {
     const started = node();
     started.init();
     expect((await started.reply(1)).body.type).toBe('init_ok');
@@ -225,7 +233,7 @@ describe('damage in a data directory', () => {
   it('a truncated file is reported, and does not crash the process', async () => {
     const file = await fillDatabase(30);
     truncateSync(file, statSync(file).size - 4096);
-    const damaged = node();
+    const damaged = realNode();
     damaged.init();
     expect(await damaged.exit()).toBe(1);
     expect(damaged.log).toContain(`${file} is cut short`);

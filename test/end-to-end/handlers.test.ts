@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
+import type { PipedNode } from './piped-node.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-solutions-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -13,8 +15,9 @@ afterEach(() => vi.unstubAllEnvs());
 type Exchange = readonly [request: object, reply: object];
 
 /** Starts a node, compares each reply with all of its fields, and kills the node. */
-async function talk(args: readonly string[], ...exchanges: readonly Exchange[]): Promise<NodeProcess> {
-  const node = new NodeProcess(args);
+async function talk(args: readonly string[], ...exchanges: readonly Exchange[]): Promise<PipedNode> {
+  // A directory must survive a real kill -9.
+  const node = args.includes('--data-dir') ? new NodeProcess(args) : startPipedNode(args);
   try {
     node.init();
     for (const [i, [request, reply]] of exchanges.entries()) {
@@ -22,7 +25,7 @@ async function talk(args: readonly string[], ...exchanges: readonly Exchange[]):
       expect((await node.reply(i + 2, 60_000)).body).toEqual({ ...reply, in_reply_to: i + 2, msg_id: i + 1 });
     }
   } finally {
-    node.child.kill('SIGKILL');
+    node.kill();
     await node.exit();
   }
   return node;
@@ -164,7 +167,7 @@ it.runIf(SOAK)('a data directory belongs to one workload', async () => {
 });
 
 it('a follower ignores entries of another workload', async () => {
-  const node = new NodeProcess(as('txn-list-append'));
+  const node = startPipedNode(as('txn-list-append'));
   node.init(['n1', 'n2']);
   const op = { type: 'call', body: { type: 'send', key: 'k', msg: 1 } };
   const entries = [{ term: 1, op, origin: { node: 'n2', incarnation: 1, floor: 1 }, number: 1, bytes: 9 }];

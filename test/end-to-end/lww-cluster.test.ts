@@ -1,14 +1,14 @@
 import { afterEach, expect, it } from 'vitest';
 import { SOAK } from '../support/more.ts';
-import { ProcessCluster } from './cluster.ts';
+import { PipedCluster } from './cluster.ts';
 import type { Body } from './node-process.ts';
 
-let cluster: ProcessCluster;
+let cluster: PipedCluster;
 
 afterEach(() => cluster.killAll());
 
-async function start(names: readonly string[], ...args: readonly string[]): Promise<ProcessCluster> {
-  cluster = new ProcessCluster(names, ['--workload', 'lww-kv', '--gossip-interval-ms', '50', ...args]);
+async function start(names: readonly string[], ...args: readonly string[]): Promise<PipedCluster> {
+  cluster = new PipedCluster(names, ['--workload', 'lww-kv', '--gossip-interval-ms', '50', ...args]);
   await cluster.startAll();
   return cluster;
 }
@@ -117,6 +117,6 @@ it('a node answers all requests and exits when its input ends, also without its 
   expect(await cluster.end('n1')).toBe(0);
 });
 
-function bound(one: ProcessCluster): Pick<ProcessCluster, 'ask' | 'until'> {
+function bound(one: PipedCluster): Pick<PipedCluster, 'ask' | 'until'> {
   return { ask: one.ask.bind(one), until: one.until.bind(one) };
 }

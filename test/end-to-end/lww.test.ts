@@ -1,18 +1,19 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { nodeCommand } from '../../src/cli/node.ts';
 import { runCommand } from '../support/command.ts';
-import { type Body, NodeProcess } from './node-process.ts';
+import { startPipedNode } from './inner-node.ts';
+import type { Body, PipedNode } from './piped-node.ts';
 
-const nodes: NodeProcess[] = [];
+const nodes: PipedNode[] = [];
 
-function start(...args: readonly string[]): NodeProcess {
-  const node = new NodeProcess(['--workload', 'lww-kv', ...args]);
+function start(...args: readonly string[]): PipedNode {
+  const node = startPipedNode(['--workload', 'lww-kv', ...args]);
   nodes.push(node);
   return node;
 }
 
 afterEach(() => {
-  for (const node of nodes.splice(0)) node.child.kill('SIGKILL');
+  for (const node of nodes.splice(0)) node.kill();
 });
 
 const INIT = '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}';
@@ -20,7 +21,7 @@ const INIT_OK = { src: 'n1', dest: 'c0', body: { type: 'init_ok', in_reply_to: 1
 const from = (client: string, body: object): string => JSON.stringify({ src: client, dest: 'n1', body });
 
 /** Sends requests of c1 to a node that has answered init. Returns the replies without their numbers. */
-async function ask(node: NodeProcess, ...bodies: readonly object[]): Promise<Body[]> {
+async function ask(node: PipedNode, ...bodies: readonly object[]): Promise<Body[]> {
   const first = node.output.length + 100;
   node.send(...bodies.map((body, index) => ({ ...body, msg_id: first + index })));
   await node.reply(first + bodies.length - 1);

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { ProcessCluster } from './cluster.ts';
+import { PipedCluster } from './cluster.ts';
 import type { Body } from './node-process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'actorum-replaced-'));
 let isReplaced = false;
-const cluster = new ProcessCluster(['n1', 'n2', 'n3'], ['--workload', 'ryw-kv'], (name) =>
+const cluster = new PipedCluster(['n1', 'n2', 'n3'], ['--workload', 'ryw-kv'], (name) =>
   name === 'n3' && isReplaced
     ? ['--data-dir', join(dir, 'n3-new'), '--join']
     : ['--data-dir', join(dir, name)],

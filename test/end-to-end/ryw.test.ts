@@ -1,24 +1,25 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { soakOnly } from '../support/more.ts';
-import { NodeProcess } from './node-process.ts';
+import { startPipedNode } from './inner-node.ts';
+import type { PipedNode } from './piped-node.ts';
 
-const nodes: NodeProcess[] = [];
+const nodes: PipedNode[] = [];
 
-function start(...args: readonly string[]): NodeProcess {
-  const node = new NodeProcess(args);
+function start(...args: readonly string[]): PipedNode {
+  const node = startPipedNode(args);
   nodes.push(node);
   return node;
 }
 
 /** Starts a cluster of one node. */
-function alone(workload = 'ryw-kv'): NodeProcess {
+function alone(workload = 'ryw-kv'): PipedNode {
   const node = start('--workload', workload);
   node.init();
   return node;
 }
 
 afterEach(() => {
-  for (const { child } of nodes.splice(0)) child.kill('SIGKILL');
+  for (const node of nodes.splice(0)) node.kill();
 });
 
 describe('a read by token in a cluster whose other nodes do not run', () => {

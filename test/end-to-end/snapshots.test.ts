@@ -1,16 +1,16 @@
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { ProcessCluster } from './cluster.ts';
+import { PipedCluster } from './cluster.ts';
 
 const TIMEOUT_MS = 60_000;
-let cluster: ProcessCluster;
+let cluster: PipedCluster;
 
 afterEach(() => cluster.killAll());
 
 it(
   'a node without a data directory gets a snapshot from other nodes without one',
   async () => {
-    cluster = new ProcessCluster(
+    cluster = new PipedCluster(
       ['n1', 'n2', 'n3'],
       [
         ...['--workload', 'ryw-kv', '--election-timeout-ms', '200'],
