@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { operations } from '../../src/testing/histories/index.ts';
 import { formatShare } from '../../src/util/format.ts';
 import { faultsIn } from '../testing/processes/faults-in.ts';
-import { type Ran, ran } from '../testing/processes/ran.ts';
+import { LOW_RATE, ONE_NODE, type Ran, ran, TWO_NODES } from '../testing/processes/ran.ts';
 
 // Whole runs against small nodes of known character.
 
@@ -41,7 +41,8 @@ describe.concurrent('a cluster that keeps its word', () => {
   });
 
   test('says the same on the terminal, in the results and on the page', async () => {
-    const { text, results, files } = await tested(null, ['--time-limit', '1', '--nemesis', 'partition']);
+    const args = ['--time-limit', '1', '--nemesis', 'partition', ...TWO_NODES, ...LOW_RATE];
+    const { text, results, files } = await tested(null, args);
     const page = (files.get('report.html') ?? '').replaceAll('\u00a0', ' ');
     const share = formatShare(results.servedShare ?? 0);
     expect(text).toMatch(new RegExp(`operations served +${share}`));
@@ -52,7 +53,7 @@ describe.concurrent('a cluster that keeps its word', () => {
   });
 
   test('does not answer while n1 is cut off, and comes back', async () => {
-    const args = ['--time-limit', '5', '--nemesis', 'partition:leader', '--mix', '1:2:2'];
+    const args = ['--time-limit', '5', '--nemesis', 'partition:leader', '--mix', '1:2:2', ...LOW_RATE];
     const { code, results, history, text } = await tested(null, [...args, '--nemesis-interval', '0.5']);
     expect(code).toBe(0);
     expect(faultsIn(history).at(-1)).toBe('heal');
@@ -62,30 +63,31 @@ describe.concurrent('a cluster that keeps its word', () => {
   });
 
   test('runs at the rate that was asked for', async () => {
-    const { results } = await tested(null, ['--time-limit', '1.5', '--rate', '200']);
+    const { results } = await tested(null, ['--time-limit', '1.5', '--rate', '200', ...ONE_NODE]);
     expect(results.operations.all.total).toBeGreaterThan(40);
     const { fromMs = 0, toMs = 0 } = results.load ?? {};
     expect(results.operations.all.total).toBeLessThan((1.3 * 200 * (toMs - fromMs)) / 1000);
   });
 
   test('prints nothing but the results with --json, and only the verdict with --quiet', async () => {
-    const json = await tested(null, ['--time-limit', '0.2', '--json']);
+    const json = await tested(null, ['--time-limit', '0.2', '--json', ...ONE_NODE]);
     expect(JSON.parse(json.text)).toEqual(json.results);
     expect(json.results).toMatchObject({ valid: true, workload: 'lin-kv', seed: 7, anomalies: [] });
-    const quiet = await tested(null, ['--time-limit', '0.2', '--quiet']);
+    const quiet = await tested(null, ['--time-limit', '0.2', '--quiet', ...ONE_NODE]);
     expect(quiet.text).not.toContain('processes of');
     expect(quiet.text).toContain('LINEARIZABLE');
   });
 
   test('is not called valid when the run was interrupted', async () => {
-    const { code, text, results } = await tested(null, ['--time-limit', '60'], 3000);
+    const args = ['--time-limit', '60', ...ONE_NODE, ...LOW_RATE];
+    const { code, text, results } = await tested(null, args, 3000);
     expect(code).toBe(2);
     expect(text).toMatch(/^UNKNOWN: interrupted before the end\.$/m);
     expect(results).toMatchObject({ interrupted: true, valid: 'unknown' });
   });
 
   test('carries messages with the latency that was asked for', async () => {
-    const { history } = await tested(null, ['--time-limit', '0.6', '--latency', '20']);
+    const { history } = await tested(null, ['--time-limit', '0.6', '--latency', '20', ...TWO_NODES]);
     const tookMs = (nodes: readonly string[]) =>
       operations(history)
         .filter(({ invocation, outcome }) => outcome === 'ok' && nodes.includes(invocation.node ?? ''))
@@ -96,7 +98,7 @@ describe.concurrent('a cluster that keeps its word', () => {
   });
 
   test('may do what Maelstrom allows, and the run mentions it', async () => {
-    const twice = await tested('twice', ['--time-limit', '0.3']);
+    const twice = await tested('twice', ['--time-limit', '0.3', ...ONE_NODE]);
     expect(twice.code).toBe(0);
     expect(twice.text).toContain('sent a reply that matches no open request; it was ignored');
     const impostor = await tested('impostor', ['--time-limit', '0.3']);
@@ -122,14 +124,14 @@ describe.concurrent('a cluster that does not', () => {
   });
 
   test('is refuted when it acknowledges every write and finds no key', async () => {
-    const { code, text } = await tested('amnesia', ['--time-limit', '0.5']);
+    const { code, text } = await tested('amnesia', ['--time-limit', '0.5', ...ONE_NODE]);
     expect(code).toBe(1);
     expect(text).toContain('NOT LINEARIZABLE');
   });
 
   // The crash ends the run. Otherwise this test would time out.
   test('has crashed when a process ends, with the end of its stderr', async () => {
-    const { code, text, results } = await tested('crash', ['--time-limit', '1000']);
+    const { code, text, results } = await tested('crash', ['--time-limit', '1000', ...TWO_NODES]);
     expect(code).toBe(1);
     expect(results.anomalies.map(({ type, node }) => [type, node])).toEqual([['crash', 'n2']]);
     expect(text).toContain('n2 exited with status 3; its stderr ends with:\nthe test wants it so');
@@ -143,7 +145,7 @@ describe.concurrent('a cluster that does not', () => {
     ['mistyped', 'answered write with type "ok" instead of "write_ok" or "error"'],
     ['nobody', 'wrote to "c999", which does not exist'],
   ])('violates the protocol with the fault %s', async (fault, problem) => {
-    const { code, text, results } = await tested(fault, ['--time-limit', '0.3']);
+    const { code, text, results } = await tested(fault, ['--time-limit', '0.3', ...ONE_NODE]);
     expect(code).toBe(1);
     expect(results.anomalies.every(({ type }) => type === 'protocol')).toBe(true);
     expect(text).toContain(problem);
@@ -160,7 +162,7 @@ describe.concurrent('a cluster that does not', () => {
   });
 
   test('does not implement the workload, and is not said to have recovered or not', async () => {
-    const args = ['--time-limit', '0.3', '--nemesis', 'pause:leader@9'];
+    const args = ['--time-limit', '0.3', '--nemesis', 'pause:leader@9', ...TWO_NODES];
     const { text, results } = await tested('echo', args);
     expect(text).toContain('n2 answers code 10 (not supported) to read: does it implement lin-kv?');
     expect(text).toContain('FAILED: the program does not support this workload.');
@@ -169,26 +171,26 @@ describe.concurrent('a cluster that does not', () => {
   });
 
   test('is less available than was asked for', async () => {
-    const args = ['--time-limit', '0.6', '--nemesis', 'loss:1', '--availability', 'total'];
+    const args = ['--time-limit', '0.6', '--nemesis', 'loss:1', '--availability', 'total', ...TWO_NODES];
     const { code, text } = await tested(null, args);
     expect(code).toBe(1);
     expect(text).toMatch(/^FAILED: .* of the operations were served, less than --availability\.$/m);
   });
 
   test('is unknown when nothing was ever served', async () => {
-    const args = ['--time-limit', '0.2', '--recovery-timeout', '0.1', '--rate', '50'];
+    const args = ['--time-limit', '0.2', '--recovery-timeout', '0.1', '--rate', '50', ...ONE_NODE];
     const { code, results } = await tested('refusing', args);
     // Nothing can be checked, and that no node ever answered is a failure of its own.
     expect(results.operations.all.ok).toBe(0);
     expect(code).toBe(1);
-    const interrupted = await tested('refusing', ['--time-limit', '60', '--rate', '50'], 500);
+    const interrupted = await tested('refusing', ['--time-limit', '60', '--rate', '50', ...ONE_NODE], 500);
     expect(interrupted.code).toBe(2);
     expect(interrupted.text).toContain('UNKNOWN: ');
   });
 });
 
 test('a write without an answer is unknown, and its client goes on as a new process', async () => {
-  const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3'];
+  const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
   const lost = operations(history).filter(({ f }) => f === 'write');
   // Each of the three clients waits a second, once or twice.
@@ -205,7 +207,7 @@ test('a write without an answer is unknown, and its client goes on as a new proc
 
 test('the leader is learned from the traffic, and cut off when that is asked for', async () => {
   const args = ['--time-limit', '1', '--nemesis', 'partition:leader', '--nemesis-interval', '0.6'];
-  const { text, results } = await tested('leader', args);
+  const { text, results } = await tested('leader', [...args, ...LOW_RATE]);
   expect(results.leaderships.map(({ node, term }) => [node, term])).toEqual([['n3', 7]]);
   expect(text).toContain('n3 leads, term 7');
   expect(text).toMatch(/partition: n3 (\(it leads\) )?\| /);

@@ -4,7 +4,7 @@ import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/t
 import type { Results } from '../../../src/testing/processes/results.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
-import { caught, type Ran, ran } from './ran.ts';
+import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
 // Whole runs of lww-kv: against small nodes of known character, and against the real ones.
 
@@ -17,7 +17,7 @@ function tested(fault: string | null, args: readonly string[] = []): Promise<Ran
 }
 
 const refuted = (fault: string, args: readonly string[]) =>
-  caught((seconds) => tested(fault, [...args, '--time-limit', String(seconds)]));
+  caught((seconds) => tested(fault, [...args, ...TWO_NODES, '--time-limit', String(seconds)]));
 
 const survivalOf = (results: Results | undefined) => results?.survival as SurvivalResult;
 
@@ -33,7 +33,13 @@ const KILLED = [
 
 describe.concurrent('a conflict store that keeps its word', () => {
   test('loses nothing in vv when its nodes are killed, and remember', async () => {
-    const { code, results, history } = await tested(null, [...KILLED, '--mode', 'vv']);
+    const { code, results, history } = await tested(null, [
+      ...KILLED,
+      ...TWO_NODES,
+      ...LOW_RATE,
+      '--mode',
+      'vv',
+    ]);
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);
     expect(survivalOf(results)).toMatchObject({ lost: 0, converged: true });
@@ -82,6 +88,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
   test('runs in one mode when asked to, with the clocks that it is told', async () => {
     const { code, results } = await tested(null, [
       ...['--mode', 'lww', '--clock-offset-ms', 'n1=600000,n2=-600000'],
+      ...TWO_NODES,
     ]);
     expect(code).toBe(0);
     expect(results.mode).toBe('lww');
@@ -92,7 +99,8 @@ describe.concurrent('a conflict store that keeps its word', () => {
 
 describe.concurrent('a conflict store that does not', () => {
   test('does not converge when nodes keep things to themselves', async () => {
-    const { code, text, results } = await tested('local', ['--mode', 'vv', '--recovery-timeout', '1']);
+    const args = ['--mode', 'vv', '--recovery-timeout', '1', ...TWO_NODES];
+    const { code, text, results } = await tested('local', args);
     expect(code).toBe(1);
     expect(survivalOf(results).converged).toBe(false);
     expect(text).toContain('did not hold the same data within 1 s after the last fault');

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { operations } from '../../../src/testing/histories/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
-import { caught, type Ran, ran } from './ran.ts';
+import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
 // Whole runs against small nodes of known character: what faults do to processes, and what the run makes of them.
 
@@ -13,7 +13,7 @@ const DURABLE = ['--durable-args', '--data {dir}.jsonl'];
 function tested(fault: string | null, args: readonly string[], durable = DURABLE): Promise<Ran> {
   const load = ['--bin', NODE, '--rate', '300', '--time-limit', '1.6', '--nemesis-interval', '0.4'];
   const forNode = fault === null ? [] : ['--', '--fault', fault];
-  return ran([...load, '--no-report', ...durable, ...args, ...forNode]);
+  return ran([...load, ...LOW_RATE, '--no-report', ...durable, ...args, ...forNode]);
 }
 
 describe.concurrent('nodes that are killed', () => {
@@ -23,6 +23,7 @@ describe.concurrent('nodes that are killed', () => {
       'kill:leader',
       '--mix',
       '0:1:0',
+      ...TWO_NODES,
     ]);
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);
@@ -44,7 +45,7 @@ describe.concurrent('nodes that are killed', () => {
 
   test('are not linearizable when they forget', async () => {
     // A write after the restart hides the loss, so most operations are reads.
-    const args = ['--nemesis', 'kill:leader', '--mix', '5:1:0'];
+    const args = ['--nemesis', 'kill:leader', '--mix', '5:1:0', ...TWO_NODES];
     const { code, results, text } = await caught((seconds) =>
       tested('forgets', [...args, '--time-limit', String(4 * seconds)]),
     );
@@ -60,6 +61,7 @@ describe.concurrent('nodes that are killed', () => {
       'kill:leader',
       '--time-limit',
       '1000',
+      ...TWO_NODES,
     ]);
     expect(code).toBe(1);
     expect(results.anomalies.map(({ type, node }) => [type, node])).toContainEqual(['crash', 'n1']);
@@ -89,7 +91,7 @@ describe.concurrent('nodes that are killed', () => {
 });
 
 test('a node that is paused answers no client, and answers later', async () => {
-  const { code, history, results } = await tested(null, ['--nemesis', 'pause:leader'], []);
+  const { code, history, results } = await tested(null, ['--nemesis', 'pause:leader', ...TWO_NODES], []);
   expect(code).toBe(0);
   expect(results.anomalies).toEqual([]);
   expect(faultsIn(history).slice(0, 2)).toEqual(['pause n1', 'pause-end n1']);

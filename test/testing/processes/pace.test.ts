@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Pace } from '../../../src/testing/processes/pace.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { SOAK } from '../../support/more.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -24,9 +25,10 @@ async function load(pace: Pace, workers: number, operationMs: number, forMs: num
 }
 
 test.each([50, 3000])('%i operations a second begin, also when timers are coarser', async (rate) => {
-  const begun = await load(new Pace(rate, new Prng(1), () => performance.now()), 200, 1, 10_000);
-  expect(begun / 10 / rate).toBeGreaterThan(0.95);
-  expect(begun / 10 / rate).toBeLessThan(1.05);
+  const seconds = SOAK || rate < 1000 ? 10 : 2;
+  const begun = await load(new Pace(rate, new Prng(1), () => performance.now()), 200, 1, 1000 * seconds);
+  expect(begun / seconds / rate).toBeGreaterThan(0.95);
+  expect(begun / seconds / rate).toBeLessThan(1.05);
 });
 
 test('when all workers are busy, the lost time is let go', async () => {

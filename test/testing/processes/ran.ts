@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type TestEnvironment, testCommand } from '../../../src/cli/test.ts';
 import { type HistoryEvent, parseHistory } from '../../../src/testing/histories/index.ts';
 import type { CombinedResults, Results } from '../../../src/testing/processes/results.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** What a run of `actorum test` left. */
 export type Ran = {
@@ -20,6 +21,12 @@ export type Ran = {
   /** Where they were; gone by now. */
   readonly directory: string;
 };
+
+/** Options for a run that needs fewer nodes or operations. The soak keeps the usual ones. */
+const inGate = (...options: string[]): readonly string[] => (SOAK ? [] : options);
+export const ONE_NODE = inGate('--nodes', 'n1');
+export const TWO_NODES = inGate('--nodes', 'n1,n2');
+export const LOW_RATE = inGate('--rate', '100');
 
 /** Runs `actorum test` in this process on n1, n2 and n3, with a store that is gone afterwards. */
 export async function ran(args: readonly string[], interruptAfterMs?: number): Promise<Ran> {

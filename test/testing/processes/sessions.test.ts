@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { GUARANTEES, operations, type SessionsResult } from '../../../src/testing/histories/index.ts';
 import { SOAK } from '../../support/more.ts';
-import { caught, type Ran, ran } from './ran.ts';
+import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
 // Whole runs of ryw-kv: against small nodes of known character, and against the real ones.
 
@@ -42,7 +42,7 @@ describe.concurrent('sessions', () => {
 
   test('are broken by a follower that ignores tokens, and the report explains it', async () => {
     const run = await caught(
-      (seconds) => tested('stale', ['--time-limit', String(seconds)]),
+      (seconds) => tested('stale', ['--time-limit', String(seconds), ...TWO_NODES]),
       (latest) => sessionsOf(latest).guarantees['read-your-writes'].violations > 0,
     );
     expect(run.code).toBe(1);
@@ -55,7 +55,7 @@ describe.concurrent('sessions', () => {
 
   test('are not to be trusted when a follower claims more than it has applied', async () => {
     const { code, text, results } = await caught((seconds) =>
-      tested('boasting', ['--time-limit', String(seconds)]),
+      tested('boasting', ['--time-limit', String(seconds), ...TWO_NODES]),
     );
     expect(code).toBe(1);
     expect(text).toContain('SESSIONS BROKEN: ');
@@ -65,7 +65,7 @@ describe.concurrent('sessions', () => {
   });
 
   test('cannot go on a reply without an index: that is a violation of the protocol', async () => {
-    const { code, text, results } = await tested('bare', ['--time-limit', '0.4']);
+    const { code, text, results } = await tested('bare', ['--time-limit', '0.4', ...TWO_NODES]);
     expect(code).toBe(1);
     expect(results.anomalies.every(({ type }) => type === 'protocol')).toBe(true);
     expect(text).toContain('answered ryw_read without the field "served_by"');
@@ -83,7 +83,7 @@ test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a b
 });
 
 test('a run without reads by token checks what there is', async () => {
-  const run = await tested(null, ['--mix', '0:1:0:0', '--time-limit', '0.8']);
+  const run = await tested(null, ['--mix', '0:1:0:0', '--time-limit', '0.8', ...TWO_NODES, ...LOW_RATE]);
   expect(run.code).toBe(0);
   expect(run.text).toMatch(/ryw_reads +none was served/);
   expect(sessionsOf(run).guarantees['monotonic-writes'].verdict).toBe('ok');

@@ -81,13 +81,9 @@ it('test checks orders on real processes', () => {
   expect(JSON.parse(stdout)).toMatchObject({ valid: true, workload: 'actors' });
 });
 
-it('a trace has the chart of the machine, and the steps of its actors', () => {
-  actorum(
-    'sim',
-    '--actors',
-    ORDER,
-    ...'--seed 1 --node-count 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' '),
-  );
+it('a trace has the chart of the machine, and the steps of its actors', async () => {
+  const options = '--seed 1 --node-count 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
+  await runCommand(simCommand, ['--actors', ORDER, ...options], cwd);
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);
   expect(trace).toMatch(/"actor":"order order-\d+","chart":"order actor".*"state":"paid"/);

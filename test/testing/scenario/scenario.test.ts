@@ -7,6 +7,9 @@ import { guessScenario } from '../../../src/testing/scenario/guess.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
+/** For tests of the scenario itself, which need no replication. */
+const ALONE = SOAK ? CALM : { ...CALM, nodes: '1' };
+
 /** An order whose timer is not cancelled when it is paid. */
 const careless = createMachine({
   id: 'order',
@@ -63,7 +66,7 @@ it('clocks and random ids are virtual, so that a seed repeats its run', () => {
   const model = paying(
     computing(() => [Date.now(), new Date(), Math.random(), crypto.randomUUID(), performance.now()]),
   );
-  const [one, again] = [1, 2].map(() => simulateActors(model, 1, CALM));
+  const [one, again] = [1, 2].map(() => simulateActors(model, 1, ALONE));
   expect([one?.failure, one?.history]).toEqual([null, again?.history]);
   expect(new Set(JSON.stringify(one?.history).match(/[\da-f]{8}-[\da-f]{4}-4/g)).size).toBeGreaterThan(20);
   expect(check(model)).toMatchObject({ verdict: 'holds', states: 7 });
@@ -91,7 +94,7 @@ it('an actor begins by itself with its input, and its child gets errors with the
     properties: [eventually('sent', ({ job }) => job.matches('sent') && job.context.year === 1970)],
   });
   expect(check(model).verdict).toBe('holds');
-  expect(simulateActors(model, 1, CALM)).toMatchObject({ failure: null, verdict: { valid: true } });
+  expect(simulateActors(model, 1, ALONE)).toMatchObject({ failure: null, verdict: { valid: true } });
 });
 
 it('a trace of a check can be replayed', () => {
@@ -113,7 +116,7 @@ it('no tool runs a promise or an action of the machine', () => {
   };
   const model = paying(createMachine({ id: 'order', initial: 'a', states }));
   expect(check(model).verdict).toBe('holds');
-  expect(simulateActors(model, 1, CALM)).toMatchObject({
+  expect(simulateActors(model, 1, ALONE)).toMatchObject({
     failure: null,
     verdict: { details: { unseen: [] } },
   });
@@ -160,7 +163,7 @@ it('guessed events pass a guard that compares with a string, and show a function
     actions: assign({ at: () => () => {} }),
   };
   const guessed = guessScenario([{ name: 'order', machine: createMachine({ on: { PAY: PAY as never } }) }]);
-  expect(simulateActors(guessed, 1, CALM).failure).toContain('context.at cannot be stored');
+  expect(simulateActors(guessed, 1, ALONE).failure).toContain('context.at cannot be stored');
 });
 
 it('guesses the input of a machine that cannot start without one', () => {
@@ -173,7 +176,7 @@ it('guesses the input of a machine that cannot start without one', () => {
     states: { a: { after: { 5: 'b' } }, b: {} },
   });
   expect(
-    simulateActors(guessScenario([{ name: 'job', machine: machine as unknown as AnyStateMachine }]), 1, CALM)
+    simulateActors(guessScenario([{ name: 'job', machine: machine as unknown as AnyStateMachine }]), 1, ALONE)
       .verdict,
   ).toMatchObject({
     valid: true,
