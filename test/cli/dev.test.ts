@@ -105,7 +105,7 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   let [total, sent] = [2, 0];
   for (; total < 1_000_000; sent += 1) {
     total = await add();
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, SOAK ? 20 : 100));
   }
   expect(total).toBe(1_000_000 + sent + 1);
 
@@ -130,11 +130,13 @@ it.runIf(SOAK)('exits with 2 if there is no old code that could run on', async (
   expect(dev.log).toContain('imports "./absent.ts", which was not found; correct the import');
 });
 
-it('lets a debugger hold a step and a promise for longer than their deadlines', async ({ skip }) => {
-  const { save, start } = project();
-  save(
-    'job.mjs',
-    `import { createMachine, fromPromise } from 'xstate';
+it.runIf(SOAK)(
+  'lets a debugger hold a step and a promise for longer than their deadlines',
+  async ({ skip }) => {
+    const { save, start } = project();
+    save(
+      'job.mjs',
+      `import { createMachine, fromPromise } from 'xstate';
     function plan() { debugger; }
     async function work() { await null; debugger; }
     export const job = createMachine({
@@ -146,31 +148,33 @@ it('lets a debugger hold a step and a promise for longer than their deadlines', 
         over: {},
       },
     });`,
-  );
-  const { dev, output } = start('job.mjs', '--inspect');
-  const [, address] = await vi.waitUntil(() => /(ws:\/\/\S+)|already in use/.exec(dev.log), PATIENT);
-  if (address === undefined) return skip('another process has the port of the inspector');
-  const [, url] = await vi.waitUntil(() => /Console +(\S+)\/ui\//.exec(output()), PATIENT);
-  const socket = new WebSocket(address);
-  const post = (method: string) => socket.send(JSON.stringify({ id: 1, method }));
-  const pausedIn: string[] = [];
-  socket.on('message', (data) => {
-    const { method, params } = JSON.parse(String(data));
-    if (method !== 'Debugger.paused') return;
-    pausedIn.push(params.callFrames[0].functionName);
-    setTimeout(() => post('Debugger.resume'), pausedIn.length === 1 ? 2000 : 6500);
-  });
-  await once(socket, 'open');
-  post('Debugger.enable');
-  await once(socket, 'message');
-  await fetch(`${url}/actors/job/a`, { method: 'PUT', body: '{}' });
-  const read = async () => (await (await fetch(`${url}/actors/job/a`)).json()) as { [field: string]: string };
-  await vi.waitUntil(() => read().then(({ value, status }) => value === 'over' || status === 'error'), {
-    ...PATIENT,
-    interval: 500,
-  });
-  expect(await read()).toMatchObject({ value: 'over' });
-  expect(pausedIn).toEqual(['plan', 'work']);
-  expect(dev.log).not.toContain('executor restarts');
-  socket.close();
-});
+    );
+    const { dev, output } = start('job.mjs', '--inspect');
+    const [, address] = await vi.waitUntil(() => /(ws:\/\/\S+)|already in use/.exec(dev.log), PATIENT);
+    if (address === undefined) return skip('another process has the port of the inspector');
+    const [, url] = await vi.waitUntil(() => /Console +(\S+)\/ui\//.exec(output()), PATIENT);
+    const socket = new WebSocket(address);
+    const post = (method: string) => socket.send(JSON.stringify({ id: 1, method }));
+    const pausedIn: string[] = [];
+    socket.on('message', (data) => {
+      const { method, params } = JSON.parse(String(data));
+      if (method !== 'Debugger.paused') return;
+      pausedIn.push(params.callFrames[0].functionName);
+      setTimeout(() => post('Debugger.resume'), pausedIn.length === 1 ? 2000 : 6500);
+    });
+    await once(socket, 'open');
+    post('Debugger.enable');
+    await once(socket, 'message');
+    await fetch(`${url}/actors/job/a`, { method: 'PUT', body: '{}' });
+    const read = async () =>
+      (await (await fetch(`${url}/actors/job/a`)).json()) as { [field: string]: string };
+    await vi.waitUntil(() => read().then(({ value, status }) => value === 'over' || status === 'error'), {
+      ...PATIENT,
+      interval: 500,
+    });
+    expect(await read()).toMatchObject({ value: 'over' });
+    expect(pausedIn).toEqual(['plan', 'work']);
+    expect(dev.log).not.toContain('executor restarts');
+    socket.close();
+  },
+);

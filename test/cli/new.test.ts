@@ -22,12 +22,12 @@ const IN_JS = ['echo: request.body.echo', "id: (await rpc('lin-tso', { type: 'ts
 it.for([
   { lang: 'ts', file: 'node.ts', tool: 'node', edit: IN_JS },
   ...soakOnly({ lang: 'js', file: 'node.js', tool: 'node', edit: IN_JS }),
-  {
+  ...soakOnly({
     lang: 'python',
     file: 'node.py',
     tool: 'python3',
     edit: ['"echo": request["body"]["echo"]', '"id": (await rpc("lin-tso", {"type": "ts"}, 60))["ts"]'],
-  },
+  } as const),
   {
     lang: 'go',
     file: 'node.go',

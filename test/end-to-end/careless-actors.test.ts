@@ -1,4 +1,4 @@
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import { soakOnly } from '../support/more.ts';
@@ -13,18 +13,20 @@ const ACTORS = [
   '--executor-timeout-ms',
   '2000',
 ];
-const PATIENCE = { timeout: 100_000 };
+const PATIENCE = { timeout: 100_000, interval: 200 };
 let nodes: ServedCluster;
 
+/** Keeps the nodes of the test before, if they are as many. */
 async function start(...ids: string[]) {
-  nodes = await ServedCluster.start(ids, ...ACTORS);
+  if (nodes?.urls.length !== ids.length) {
+    await nodes?.end();
+    nodes = await ServedCluster.start(ids, ...ACTORS);
+  }
   return connect(nodes.urls, { deadlineMs: 100_000 });
 }
 
-afterEach(async () => {
-  vi.unstubAllEnvs();
-  await nodes.end();
-});
+afterEach(() => vi.unstubAllEnvs());
+afterAll(() => nodes?.end());
 
 it('an acknowledged state survives a kill and changed code', async () => {
   const account = (await start('n1')).actor('account', 'a');
@@ -65,7 +67,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   await expect.poll(log, PATIENCE).toMatch(/careless STRAY: uncaught exception: SyntaxError/);
   const metrics = await Promise.all(nodes.urls.map(async (url) => (await fetch(`${url}/metrics`)).text()));
   expect(metrics.join()).toMatch(/^actorum_actor_failures_total [1-9]/m);
-  expect(await client.actor('account', 'a').send({ type: 'DEPOSIT', cents: 1 })).toMatchObject({
+  expect(await client.actor('account', 'b').send({ type: 'DEPOSIT', cents: 1 })).toMatchObject({
     context: { cents: 1 },
   });
   expect(ids.filter((id) => nodes.hasEnded(id))).toEqual([]);

@@ -3,6 +3,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { soakOnly } from '../support/more.ts';
 
 const INIT = '{"src":"c1","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}\n';
 
@@ -34,13 +35,16 @@ describe('actorum.js, copied to an empty folder,', () => {
     expect(JSON.parse(stdout).body.type).toBe('init_ok');
   });
 
-  it.each([
+  type Need = [command: string, args: string[], missing: string];
+  it.each<Need>([
     ['node --data-dir', ['node', '--data-dir', 'data'], 'lmdb'],
     ['sim', ['sim'], 'cli-sim.js'],
-    ['test', ['test'], 'cli-test.js'],
-    ['charts', ['charts', 'raft'], 'cli-charts.js'],
-    ['lab', ['lab'], 'cli-lab.js'],
-    ['inspect', ['inspect', 'run.jsonl'], 'cli-inspect.js'],
+    ...soakOnly<Need[]>(
+      ['test', ['test'], 'cli-test.js'],
+      ['charts', ['charts', 'raft'], 'cli-charts.js'],
+      ['lab', ['lab'], 'cli-lab.js'],
+      ['inspect', ['inspect', 'run.jsonl'], 'cli-inspect.js'],
+    ),
   ])('fails with one line that says what %s needs, and what to do', (_, args, missing) => {
     mkdirSync(join(folder, 'data'));
     const { status, stdout, stderr } = run('actorum.js', ...args);

@@ -5,6 +5,7 @@ import { checkLinearizability, type HistoryEvent, type Json } from '../../src/te
 import { Prng } from '../../src/util/prng.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
+import { startPipedNode } from './inner-node.ts';
 import { type Body, NodeProcess } from './node-process.ts';
 
 // Real processes, kill -9 and real directories. Only these show that the data is on disk, which the simulator
@@ -129,7 +130,7 @@ it(
     const load = new Load(cluster, 6, 1);
     while (load.acknowledged.length <= 20) await pause(20);
     for (const victims of [...soakOnly(names.slice(0, 1), names.slice(1), names), names]) {
-      await pause(400);
+      await pause(SOAK ? 400 : 100);
       await killAndRestart(victims);
       // The running nodes make progress before the next kill.
       await cluster.until({ type: 'write', key: 'progress', value: victims.length });
@@ -177,7 +178,7 @@ it(
     await start(1);
     await cluster.until({ type: 'write', key: 1, value: 1 });
     await cluster.kill('n1');
-    const node = new NodeProcess(['--data-dir', cluster.directory('n1')]);
+    const node = startPipedNode(['--data-dir', cluster.directory('n1')]);
     const answerTo = async (msgId: number, id: string, ids: readonly string[]) => {
       node.send({ type: 'init', msg_id: msgId, node_id: id, node_ids: ids });
       return (await node.reply(msgId)).body;
@@ -195,7 +196,7 @@ it(
     expect(await node.end()).toBe(0);
     // A node does not write into a directory with foreign files.
     writeFileSync(join(cluster.directory('n1'), 'letters.txt'), 'dear');
-    const third = new NodeProcess(['--data-dir', cluster.directory('n1')]);
+    const third = startPipedNode(['--data-dir', cluster.directory('n1')]);
     expect(await third.exit()).toBe(2);
     expect(third.log).toMatch(/^actorum: --data-dir .* contains "letters.txt", .*\n$/);
   },

@@ -114,8 +114,8 @@ describe('a node answers as Maelstrom requires, also after kill -9:', () => {
     },
   };
 
-  /** The gate restarts one workload with a log, and two without one. The simulator restarts all of them. */
-  const RESTARTED = ['kafka', 'broadcast', 'txn-read-committed'];
+  /** The gate restarts one workload with a log, and one without. The simulator restarts all of them. */
+  const RESTARTED = ['kafka', 'broadcast'];
 
   it.each(Object.entries(stories))('%s', async (workload, { before, after }) => {
     if (!SOAK && !RESTARTED.includes(workload)) {

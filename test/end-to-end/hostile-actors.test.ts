@@ -9,7 +9,7 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 
 const ACTORS = ['--actors', 'test/support/hostile.ts', '--actors', 'test/support/bystander.ts'];
 const TIMEOUTS = ['--step-timeout-ms', '400', '--executor-timeout-ms', '1500'];
-const PATIENCE = { timeout: 100_000, interval: 50 };
+const PATIENCE = { timeout: 100_000, interval: 150 };
 const HELD = 'it has held the thread for 1500 ms';
 const KILLED = 'it was ended by SIGKILL';
 
@@ -85,8 +85,10 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
   });
   afterAll(() => nodes.end());
 
-  // The two stores share the executor, so the gate tries only a few offences on the second one.
-  const offences = store === 'Raft' || SOAK ? OFFENCES : OFFENCES.filter(([name]) => name === 'step-native');
+  // The two stores share the executor, so the gate tries each offence on only one of them.
+  const storeOf = (offence: string) => (offence === 'step-native' && hasPostgres ? 'PostgreSQL' : 'Raft');
+  const offences = OFFENCES.filter(([name]) => SOAK || storeOf(name) === store);
+  const itOnce = it.runIf(SOAK || store === 'Raft');
   it.each(offences)(
     '%s suspends its actor, and all others go on',
     async (offence, reason, top, maxRestarts) => {
@@ -108,21 +110,24 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     },
   );
 
-  it('serves reads, the hook and `pause` while the executor is stopped, and then replaces it', async () => {
-    await send('bystander/secret', 'PING');
-    const pid = listStarts('listener').at(-1) as number;
-    process.kill(pid, 'SIGSTOP');
-    const waiting = ask('POST', '/actors/bystander/other', { type: 'PING' });
-    expect(await ask('GET', '/health')).toMatchObject({ status: 200 });
-    expect(await read('bystander/listener')).toMatchObject({ value: 'listening' });
-    expect(await read('bystander/secret')).toMatchObject({ text: 'GET is refused' });
-    expect(await ask('POST', '/actors/bystander/other/pause', {})).toMatchObject({
-      body: { status: 'paused' },
-    });
-    await waiting;
-    await expect.poll(() => isAlive(pid), PATIENCE).toBe(false);
-    await expect.poll(() => listStarts('listener').at(-1), PATIENCE).not.toBe(pid);
-  });
+  itOnce(
+    'serves reads, the hook and `pause` while the executor is stopped, and then replaces it',
+    async () => {
+      await send('bystander/secret', 'PING');
+      const pid = listStarts('listener').at(-1) as number;
+      process.kill(pid, 'SIGSTOP');
+      const waiting = ask('POST', '/actors/bystander/other', { type: 'PING' });
+      expect(await ask('GET', '/health')).toMatchObject({ status: 200 });
+      expect(await read('bystander/listener')).toMatchObject({ value: 'listening' });
+      expect(await read('bystander/secret')).toMatchObject({ text: 'GET is refused' });
+      expect(await ask('POST', '/actors/bystander/other/pause', {})).toMatchObject({
+        body: { status: 'paused' },
+      });
+      await waiting;
+      await expect.poll(() => isAlive(pid), PATIENCE).toBe(false);
+      await expect.poll(() => listStarts('listener').at(-1), PATIENCE).not.toBe(pid);
+    },
+  );
 
   it.runIf(store === 'Raft')('fails only the request whose hook does not return', async () => {
     expect(await ask('GET', '/actors/bystander/spin')).toMatchObject({ status: 500 });

@@ -10,6 +10,7 @@ import type { TraceRecord } from '../../src/trace/format.ts';
 import { parseHeader, parseRecord } from '../../src/trace/reader.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
+import { startPipedNode } from './inner-node.ts';
 import { BUNDLE, NodeProcess } from './node-process.ts';
 
 let folder = '';
@@ -138,14 +139,12 @@ describe('a node with a trace or a live view', () => {
     [['--trace', 'fd:77'], '--trace is "fd:77", which cannot be written: '],
     [['--inspect=soon'], '--inspect is "soon"; it takes a whole number from 0 to 65535'],
     [['--inspect=99999'], '--inspect is "99999"; it takes a whole number from 0 to 65535'],
-  ])('fails with one line for the arguments %j', (args, message) => {
-    const { status, stderr } = spawnSync(process.execPath, [BUNDLE, 'node', ...args], {
-      input: '',
-      encoding: 'utf8',
-    });
-    expect(status).toBe(2);
-    expect(stderr).toContain(message);
-    expect(stderr.trimEnd().split('\n')).toHaveLength(1);
+  ])('fails with one line for the arguments %j', async (args, message) => {
+    // The test's own process may have that descriptor open.
+    const node = args.includes('fd:77') ? new NodeProcess(args) : startPipedNode(args);
+    expect(await node.end()).toBe(2);
+    expect(node.log).toContain(message);
+    expect(node.log.trimEnd().split('\n')).toHaveLength(1);
   });
 });
 
@@ -166,7 +165,9 @@ describe('actorum inspect', () => {
 
   it('writes one page that contains the run, and reports damaged lines', async () => {
     const [file, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
-    spawnSync(process.execPath, [BUNDLE, 'node', '--trace', file], { input: INPUT });
+    const node = startPipedNode(['--trace', file]);
+    node.stdin.write(INPUT);
+    await node.end();
     const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
     const key = '</script><script>alert(1)</script>';
     const evil = { kind: 'send', t: 99, id: 99, from: 'n1', to: 'c1', body: { type: 'x', key } };

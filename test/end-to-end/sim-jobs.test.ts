@@ -37,7 +37,7 @@ async function begin(jobs: number): Promise<ChildProcess> {
     children = childrenOf(parent?.pid);
     return children.length === jobs && children.every((pid) => cpuMs(pid) >= 1000);
   };
-  await expect.poll(isDeep, { timeout: 90_000, interval: 100 }).toBe(true);
+  await expect.poll(isDeep, { timeout: 90_000, interval: 300 }).toBe(true);
   return parent;
 }
 

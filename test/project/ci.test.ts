@@ -154,7 +154,9 @@ describe('the CPU times', () => {
     'include a child process, while it runs and after its end',
     async () => {
       const before = readCpuSeconds();
-      const script = 'while (process.cpuUsage().user < 300_000); console.log(); process.stdin.resume()';
+      // Each call of cpuUsage takes system time, so the inner loop makes the calls rare.
+      const work = 'while (process.cpuUsage().user < 300_000) for (let i = 0; i < 1e6; i += 1);';
+      const script = `${work} console.log(); process.stdin.resume()`;
       const child = spawn(process.execPath, ['-e', script]);
       await once(child.stdout, 'data');
       const whileRunning = readCpuSeconds();

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { SOAK } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
 /** Runs the commands of the README in their order, in a copy of the repository. */
@@ -15,15 +15,10 @@ const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
 const TEST_COMMAND = 'npm cit';
 const COPIED = [
   'package.json',
-  'package-lock.json',
   'tsconfig.json',
-  'vitest.config.ts',
-  'docs',
   'examples',
-  'machines',
-  'scripts',
-  'src',
-  'test',
+  // Only Vitest needs these.
+  ...soakOnly('package-lock.json', 'vitest.config.ts', 'docs', 'machines', 'scripts', 'src', 'test'),
   'dist',
 ];
 
@@ -72,7 +67,8 @@ describe('the commands of the README', () => {
 
   /**
    * The command on a free port, and without the installation that has already happened. The gate also saves the start of
-   * npx, most seeds, and two of five nodes. No run gets shorter than 5 s: it may have too few operations for a verdict.
+   * npx, most seeds, and two or three of five nodes.
+   * No run gets shorter than 5 s: it may have too few operations for a verdict.
    */
   function adapt(line: string): string {
     const command = line
@@ -83,9 +79,8 @@ describe('the commands of the README', () => {
     if (SOAK) return command;
     return command
       .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
-      .replace(/actorum test .*/, '$& --node-count 3')
+      .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|echo)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
-      .replace(/^npx vitest/, 'node_modules/.bin/vitest')
       .replace(/^npx actorum/, 'dist/actorum.js');
   }
 
@@ -107,8 +102,8 @@ describe('the commands of the README', () => {
     });
   }
 
-  /** `npm start` runs lin-kv with more faults. */
-  const isRepetition = (line: string) => !SOAK && line.includes('-w lin-kv');
+  /** `npm start` runs lin-kv with more faults, and the gate itself runs the tests of the models. */
+  const isRepetition = (line: string) => !SOAK && /-w lin-kv|vitest run/.test(line);
 
   it.each(COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND) && !isRepetition(line)))(
     '%s',
