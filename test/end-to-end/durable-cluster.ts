@@ -1,25 +1,30 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Body, NodeProcess } from './node-process.ts';
+import { startPipedNode } from './inner-node.ts';
+import { NodeProcess } from './node-process.ts';
+import type { Body, PipedNode } from './piped-node.ts';
 
 /** The body of the reply, or null if the node was killed before it replied. */
 export type Reply = Body | null;
 
 type Waiting = { readonly node: string; readonly settle: (reply: Reply) => void };
 
-/** Real nodes with a data directory each, which a test can kill and restart. */
+/** Nodes with a data directory each, which a test can kill and restart. */
 export class DurableCluster {
   readonly names: readonly string[];
   readonly #root = mkdtempSync(join(tmpdir(), 'actorum-durable-'));
   readonly #args: readonly string[];
-  readonly #nodes = new Map<string, NodeProcess>();
+  readonly #needsProcesses: boolean;
+  readonly #nodes = new Map<string, PipedNode>();
   readonly #waiting = new Map<number, Waiting>();
   /** The number of messages between nodes by type. */
   readonly sent = new Map<string, number>();
   #nextMsgId = 1;
 
-  constructor(names: readonly string[], args: readonly string[]) {
+  /** @param needsProcesses false for a test that does not depend on a real kill -9: see `startPipedNode` */
+  constructor(names: readonly string[], args: readonly string[], { needsProcesses = true } = {}) {
+    this.#needsProcesses = needsProcesses;
     this.names = names;
     this.#args = args;
   }
@@ -42,7 +47,8 @@ export class DurableCluster {
    * @returns the reply to init; null when the node was killed before it came
    */
   start(name: string, wrapper: readonly string[] = [], args: readonly string[] = []): Promise<Reply> {
-    const node = new NodeProcess([...this.#args, ...args, '--data-dir', this.directory(name)], wrapper);
+    const all = [...this.#args, ...args, '--data-dir', this.directory(name)];
+    const node = this.#needsProcesses ? new NodeProcess(all, wrapper) : startPipedNode(all);
     this.#nodes.set(name, node);
     node.onLine((line) => this.#carry(name, line));
     return this.ask(name, { type: 'init', node_id: name, node_ids: this.names }, 'c0');
@@ -77,10 +83,10 @@ export class DurableCluster {
     }
   }
 
-  /** Kills all these nodes at the same time with SIGKILL. */
+  /** Kills all these nodes at the same time. Processes get SIGKILL. */
   async kill(...names: readonly string[]): Promise<void> {
     const nodes = names.flatMap((name) => this.#nodes.get(name) ?? []);
-    for (const node of nodes) node.child.kill('SIGKILL');
+    for (const node of nodes) node.kill();
     for (const name of names) this.#forget(name);
     await Promise.all(nodes.map((node) => node.exit()));
   }

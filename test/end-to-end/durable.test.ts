@@ -206,7 +206,7 @@ it(
 it(
   'concurrent writes share a sync, however slow it is',
   async () => {
-    cluster = new DurableCluster(['n1'], ['--sync-delay-ms', '300']);
+    cluster = new DurableCluster(['n1'], ['--sync-delay-ms', '300'], { needsProcesses: false });
     await cluster.start('n1');
     await cluster.until({ type: 'write', key: 'first', value: 0 });
     const sinceMs = performance.now();

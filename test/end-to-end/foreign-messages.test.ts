@@ -3,7 +3,7 @@ import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { DurableCluster } from './durable-cluster.ts';
 
 /**
- * Real nodes that receive messages from outside their cluster. `foreign-message-stops-the-cluster.test.ts`
+ * Whole nodes that receive messages from outside their cluster. `foreign-message-stops-the-cluster.test.ts`
  * explains the bug.
  */
 
@@ -12,7 +12,7 @@ afterEach(() => cluster.destroy());
 
 it('no message of a client, another cluster or a broken node stops a cluster or changes a value', async () => {
   const names = ['n1', 'n2', 'n3'];
-  cluster = new DurableCluster(names, []);
+  cluster = new DurableCluster(names, [], { needsProcesses: false });
   await cluster.startAll();
   await cluster.until({ type: 'write', key: 'x', value: 'mine' });
   const origin = { node: 'n9', incarnation: 1, floor: 1 };

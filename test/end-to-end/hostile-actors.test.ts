@@ -21,8 +21,8 @@ const OFFENCES = [
   ['promise-exit', 'it has called process.exit(3)', 'exit', 1],
   ['promise-meddle', 'it has meddled', null, 0],
   ['step-native', HELD, null, 1],
-  ['promise-signal', KILLED, null, 3],
   ...soakOnly(
+    ['promise-signal', KILLED, null, 3] as const,
     ['promise-native', HELD, null, 1] as const,
     ['promise-rejection', 'it has called process.exit(3)', 'exit', 1] as const,
     ['step-signal', KILLED, null, 3] as const,

@@ -5,7 +5,7 @@ import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
 /**
- * Real nodes that restart without their data directory, or with an old copy of it. `restarted-without-its-log.test.ts` explains the bug.
+ * Whole nodes that restart without their data directory, or with an old copy of it. `restarted-without-its-log.test.ts` explains the bug.
  */
 
 let cluster: DurableCluster;
@@ -36,7 +36,8 @@ it.runIf(SOAK)(
 
 it('a follower that returns with an old copy of its directory is reported and repaired', async () => {
   // Only the leader that got the acknowledgements can notice the loss, so it must stay on a busy machine.
-  cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--log-level', 'info', '--election-timeout-ms', '2000']);
+  const args = ['--log-level', 'info', '--election-timeout-ms', '2000'];
+  cluster = new DurableCluster(['n1', 'n2', 'n3'], args, { needsProcesses: false });
   await cluster.startAll();
   const patience = { timeout: 60_000 };
   const members = () => cluster.until({ type: 'members' });

@@ -3,7 +3,7 @@ import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { SOAK, soakOnly } from '../../support/more.ts';
-import { caught, type Ran, ran } from '../processes/ran.ts';
+import { caught, LOW_RATE, type Ran, ran } from '../processes/ran.ts';
 
 /**
  * Small programs, right and wrong, under `actorum test`. The gate has a wrong one for each workload and each fault.
@@ -100,6 +100,9 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
 /** These workloads share their checker with another one. */
 const VARIANTS = ['broadcast', 'pn-counter', 'txn-rw-register'];
 
+/** These verdicts need no race, and so only a few operations. */
+const WITHOUT_RACE = ['valid', 'protocol', 'wrong-echo', 'no-success', 'availability'];
+
 const MISSING = new Map(
   Object.entries({ '.py': 'python3', '.rb': 'ruby' }).filter(
     ([, name]) => spawnSync(name, ['--version']).status !== 0,
@@ -108,7 +111,7 @@ const MISSING = new Map(
 
 function runTest(
   workload: string,
-  [program, , options = '']: Case,
+  [program, expected, options = '']: Case,
   seconds: number,
   { skip }: TestContext,
 ): Promise<Ran> {
@@ -116,7 +119,8 @@ function runTest(
   if (MISSING.has(extname(file))) skip(`${MISSING.get(extname(file))} is not installed`);
   const bin = fileURLToPath(new URL(`nodes/${file}`, import.meta.url));
   const args = `-w ${workload} --rate 300 --time-limit ${seconds} --settle-time 0.2 ${SOAK ? '' : '--nodes n1,n2 '}${options}`;
-  return ran([...args.trim().split(' '), '--bin', bin, '--', variant]);
+  const rate = WITHOUT_RACE.includes(expected) ? LOW_RATE : [];
+  return ran([...args.trim().split(' '), ...rate, '--bin', bin, '--', variant]);
 }
 
 describe.concurrent.each(Object.entries(CASES))('%s', (workload, cases) => {
