@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../src/cli/sim.ts';
 import { UsageError } from '../../src/util/usage.ts';
+import { SOAK } from '../support/more.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -28,7 +29,7 @@ describe('actorum sim', () => {
   });
 
   it('replays exactly by the command that it names', async () => {
-    const first = JSON.parse((await run('--seed', '9', '--time-limit', '2', '--json')).printed);
+    const first = JSON.parse((await run('--seed', '9', '--time-limit', SOAK ? '2' : '1', '--json')).printed);
     const args = (first.replay as string)
       .split(' ')
       .slice(3)
@@ -96,7 +97,7 @@ describe('actorum sim', () => {
       '--rate',
       '60',
       '--time-limit',
-      '4',
+      SOAK ? '4' : '2',
       '--node-count',
       '3',
       '--nemesis',
