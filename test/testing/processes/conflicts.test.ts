@@ -85,8 +85,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     }
   });
 
-  // The gate has this run among the commands of the README.
-  test.runIf(SOAK)('runs in one mode when asked to, with the clocks that it is told', async () => {
+  test('runs in one mode when asked to, with the clocks that it is told', async () => {
     const { code, results } = await tested(null, [
       ...['--mode', 'lww', '--clock-offset-ms', 'n1=600000,n2=-600000'],
       ...TWO_NODES,
