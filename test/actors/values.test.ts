@@ -7,7 +7,8 @@ import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Codec, plainText } from '../../src/actors/values.ts';
 import { loadPolyfills } from '../../src/server/load-machines.ts';
-import { MORE } from '../support/more.ts';
+import { codePoint } from '../support/code-point.ts';
+import { MORE, SOAK } from '../support/more.ts';
 
 class Point {
   x = 1;
@@ -73,7 +74,7 @@ it('keeps any built-in value', () => {
     ...kinds,
     withBoxedValues: true,
     withNullPrototype: true,
-    stringUnit: 'binary',
+    stringUnit: codePoint,
   });
   const key = fc.constantFrom('a', '__proto__', 'constructor', 'toJSON', 'then', '$class');
   fc.assert(
@@ -226,6 +227,7 @@ it('keeps any error', () => {
       error.point = Object.assign(new Point(), { error });
       expect(stored(stored(error)).message).toBe('no');
     }),
+    { numRuns: SOAK ? 100 * MORE : 40 },
   );
 });
 

@@ -8,6 +8,7 @@ import {
   serializeInPieces,
   shorten,
 } from '../../machines/long-strings.ts';
+import { codePoint } from '../support/code-point.ts';
 import { MORE } from '../support/more.ts';
 
 // The same cases every time; another seed tries others.
@@ -33,7 +34,7 @@ const long = fc
       '\u0000',
       '\ud800',
     ),
-    fc.string({ unit: 'binary', minLength: 1, maxLength: 5 }),
+    fc.string({ unit: codePoint, minLength: 1, maxLength: 5 }),
   )
   .map((piece) => piece.repeat(Math.ceil(LENGTH / piece.length)));
 const name = fc.oneof({ weight: 9, arbitrary: fc.string({ maxLength: 5 }) }, { weight: 1, arbitrary: long });

@@ -5,6 +5,7 @@ import { shorten } from '../../machines/long-strings.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
 import { type Decoded, decode, encode, encodeForPipe, unknownToClients } from '../../src/protocol/codec.ts';
 import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { codePoint } from '../support/code-point.ts';
 
 const read = (text: string): Decoded => decode(text, Buffer.byteLength(text));
 const fromClient = (body: unknown): Decoded => read(JSON.stringify({ src: 'c1', dest: 'n1', body }));
@@ -246,7 +247,7 @@ describe('lines that are not messages', () => {
   });
 
   it('never throws for any text', () => {
-    fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => void read(text)));
+    fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => void read(text)));
     fc.assert(fc.property(fc.json(), (text) => void read(text)));
   });
 

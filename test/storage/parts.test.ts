@@ -16,6 +16,7 @@ import {
 } from '../../src/storage/keys.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { CheckedRecords, crc32c, crc32cOfKey } from '../../src/storage/records.ts';
+import { codePoint } from '../support/code-point.ts';
 import { MORE } from '../support/more.ts';
 
 const utf8 = new TextEncoder();
@@ -42,7 +43,7 @@ describe('a record', () => {
   it('is unchanged after it was written and read, for any JSON value', () => {
     const codec = new CheckedRecords();
     fc.assert(
-      fc.property(fc.jsonValue(), fc.string({ unit: 'binary' }), (json, text) => {
+      fc.property(fc.jsonValue(), fc.string({ unit: codePoint }), (json, text) => {
         const content = [JSON.parse(JSON.stringify(json)), text];
         expect(codec.open('L1', codec.seal('L1', content))).toEqual(JSON.parse(JSON.stringify(content)));
       }),
@@ -62,7 +63,7 @@ describe('a record', () => {
 });
 
 const name = fc.oneof(
-  fc.string({ unit: 'binary' }),
+  fc.string({ unit: codePoint }),
   fc.string({ minLength: 380, maxLength: 700 }),
   fc.constantFrom('', '\0', '\x01', '\x02', '\x03', '\x02\x05', 'a\0b', '\ud800', '\udfff\ud800', '￿', 'é'),
 );

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DigestTrie, formatLanes, hashItem, hashPosition } from '../../../src/replica/gossip/digest-trie.ts';
+import { codePoint } from '../../support/code-point.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 
 /** Computes the digest of a range directly: the sum of the hashes of all its items. */
@@ -40,7 +41,7 @@ function expectSame(trie: DigestTrie, items: ReadonlyMap<string, string>, ranges
 /** Random ids and texts, including lone surrogates and property names of `Object.prototype`. */
 const anyId = fc.oneof(
   fc.nat(400).map((n) => `l"${n}"`),
-  fc.string({ unit: 'binary' }),
+  fc.string({ unit: codePoint }),
   fc.constantFrom('l"__proto__"', 'v"__proto__"', '', '\ud800', '\udc00', '\ud800\udc00', 'constructor'),
 );
 const anyChange = fc.oneof(
