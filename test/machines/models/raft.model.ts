@@ -190,8 +190,8 @@ const NO_CHANGE =
 const PASSES_THROUGH =
   'an established leader goes on to serving in the same step, and neither state has entry actions';
 
-/** The gate takes two fifths of these walks, which still cover the chart. */
-const some = (count: number) => (SOAK ? count : (2 * count) / 5);
+/** The gate takes a fifth of these walks, which still cover the chart. */
+const some = (count: number) => (SOAK ? count : Math.max(4, count / 5));
 
 const subject: Subject<Machine> = {
   machine: raftMachine,
@@ -232,7 +232,7 @@ const subject: Subject<Machine> = {
     {
       model: changing({ ...MOVING, changes: CHANGES.slice(0, 2) }, [IN_CHANGE, LEAVING, SHRINKING]),
       seed: 7,
-      count: 40,
+      count: SOAK ? 40 : 28,
       steps: 160,
     },
   ],

@@ -91,17 +91,29 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
     cover: () => {
       const coverage = new Coverage(machine);
       const taken = SOAK || kindOf === undefined ? paths() : firstOfEach(paths(), kindOf);
-      for (const path of taken) takePath(path, coverage, reference);
       const stepperAlone = driverOf(machine);
       let isCovered = false;
+      // Stock XState measures the coverage, and is 14 times slower. The gate runs it on the first and the last path
+      // with each ending, and then only while something is missing.
+      const nextDriver = () => {
+        isCovered ||= !SOAK && coverageFaults(coverage.report(), uncoverable).length === 0;
+        return isCovered ? stepperAlone : coverage;
+      };
+      const first = new Set(
+        SOAK ? taken : [taken, taken.toReversed()].flatMap((all) => firstOfEach(all, endingOf)),
+      );
+      for (const path of first) takePath(path, coverage, reference);
       for (const { model, steps, seed, count } of walks) {
         const property = fc.property(choices(steps), (numbers) => {
-          // Stock XState measures the coverage, and is 14 times slower. The gate runs it only while something is missing.
-          isCovered ||= !SOAK && coverageFaults(coverage.report(), uncoverable).length === 0;
-          takeWalk(model, numbers, isCovered ? stepperAlone : coverage, reference);
+          takeWalk(model, numbers, nextDriver(), reference);
         });
         fc.assert(property, { seed, numRuns: count });
       }
+      // Short paths come first, because stock XState may still be needed.
+      const others = taken
+        .filter((path) => !first.has(path))
+        .sort((a, b) => a.events.length - b.events.length);
+      for (const path of others) takePath(path, nextDriver(), reference);
       for (const alarm of alarms) assert.equal(silence(machine, alarm), null);
       const report = coverage.report();
       const faults = coverageFaults(report, uncoverable);
@@ -171,6 +183,11 @@ function sampleWalks<M extends AnyStateMachine>({ walks, machine, reference }: S
  */
 function choices(steps: number): fc.Arbitrary<number[]> {
   return fc.array(fc.nat(), { minLength: 1, maxLength: steps + 1, size: 'max' });
+}
+
+/** The last two events of a path, and the state that they lead to. */
+function endingOf<M extends AnyStateMachine>({ events, state }: FoundPath<M>): string {
+  return JSON.stringify([events.slice(-2).map(({ type }) => type), (state as AnyMachineSnapshot).value]);
 }
 
 function firstOfEach<T>(all: readonly T[], kindOf: (one: T) => string): T[] {
