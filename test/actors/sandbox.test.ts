@@ -1,13 +1,21 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 
+/** A program imports these only if it uses them, because each takes time to load. */
+const MODULES = {
+  invariant: './machines/assert.ts',
+  ChartActor: './src/runtime/chart-actor.ts',
+  LiveActor: './src/actors/live-actor.ts',
+};
+
 /** Runs a program that has a sandbox, and returns how it ends. */
 function run(ownsProcess: boolean, code: string) {
+  const imports = Object.entries(MODULES)
+    .filter(([name]) => code.includes(name))
+    .map(([name, path]) => `import { ${name} } from '${path}';`);
   const program = `
-    import { invariant } from './machines/assert.ts';
+    ${imports.join('\n')}
     import { openSandbox } from './src/actors/executor/sandbox.ts';
-    import { ChartActor } from './src/runtime/chart-actor.ts';
-    import { LiveActor } from './src/actors/live-actor.ts';
     const sandbox = openSandbox({ stepTimeoutMs: 200, ownsProcess: ${ownsProcess}, warn: (...line) => console.log(...line) });
     const task = { actor: 't/a', id: 1 };
     ${code}`;

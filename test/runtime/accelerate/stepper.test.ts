@@ -7,6 +7,7 @@ import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
+import { runCommand } from '../../support/command.ts';
 import { soakOnly } from '../../support/more.ts';
 
 afterEach(() => {
@@ -67,12 +68,11 @@ describe('--no-accelerate', () => {
     expect(() => argsOf('--no-accelerate', '--bin', 'other.py')).toThrow('--bin is "other.py"');
   });
 
-  it('a simulation has the same trace where code generation is forbidden', () => {
-    const run = (...flags: string[]) => {
-      const sim = ['dist/actorum.js', 'sim', '--seed', '7', '--time-limit', '1', '--json'];
-      return spawnSync('node', [...flags, ...sim], { encoding: 'utf8' });
-    };
-    const [forbidden, allowed] = [run('--disallow-code-generation-from-strings'), run()];
+  it('a simulation has the same trace where code generation is forbidden', async () => {
+    const args = ['--seed', '7', '--time-limit', '1', '--json'];
+    const program = ['--disallow-code-generation-from-strings', 'dist/actorum.js', 'sim'];
+    const forbidden = spawnSync('node', [...program, ...args], { encoding: 'utf8' });
+    const allowed = await runCommand(simCommand, args);
     expect([forbidden.status, forbidden.stderr]).toEqual([0, '']);
     expect(JSON.parse(forbidden.stdout).traceHash).toMatch(/^[0-9a-f]{16}$/);
     expect(forbidden.stdout).toBe(allowed.stdout);
