@@ -1243,8 +1243,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'an invocation starts before its commit',
     file: 'src/actors/owner.ts',
     search: 'actor.writes += 1;',
-    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, {});',
-    ...DEPLOYS,
+    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, result, null);',
+    test: 'test/actors/owner.test.ts',
+    title: 'shows nothing before the commit',
   },
   {
     name: 'an event of the outbox is delivered again by the next owner',
