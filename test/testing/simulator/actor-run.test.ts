@@ -20,7 +20,7 @@ it.each(seeds(1))(
     const nemesis = 'kill:leader@0.15,kill-all@0.05,partition@0.15,client-loss:0.02';
     const { failure, verdict, history } = simulateActors(order, seed, {
       nodes: '3',
-      'time-limit': SOAK ? '60' : '25',
+      'time-limit': SOAK ? '60' : '10',
       rate: '40',
       concurrency: '10',
       'checkpoint-entries': '20',
@@ -54,13 +54,19 @@ it('a seed repeats a run', () => {
   expect(simulateActors(order, 3).history).toEqual(simulateActors(order, 3).history);
 });
 
+/**
+ * Seeds whose short runs of order find the planted bugs, and meet a later version and an edit. A change of the
+ * simulator can move them: `npm run mutants -- --only actor-run` tells.
+ */
+const DEPLOY_SEEDS = [4, 5, 10];
+
 it.each(Object.entries({ order, seats }))(
   '%s survives deploys, rollbacks and changes of leader',
   (_, model) => {
     const nemesis = 'deploy@2,partition:leader@0.5,kill:leader@0.3,transfer@0.5,duplicate:0.1';
     const options = {
       nodes: '3',
-      'time-limit': '10',
+      'time-limit': SOAK ? '10' : '4',
       rate: '100',
       concurrency: '20',
       'max-delay-ms': '30',
@@ -75,7 +81,7 @@ it.each(Object.entries({ order, seats }))(
     let hasMetLaterVersion = false;
     let hasEdited = false;
     // Only some seeds ask a leader for an actor after its rollback.
-    for (let seed = 1; seed <= 3 * MORE || (!hasMetLaterVersion && seed <= 10); seed += 1) {
+    for (const seed of SOAK ? seeds(3) : DEPLOY_SEEDS) {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();
       hasMetLaterVersion ||= JSON.stringify(history).includes('deploy the later code');
@@ -111,12 +117,12 @@ it('promises that wait, time out and are retried all end, through kills and depl
   const scenario = new Scenario({ actors: { job: machine }, events: { job: [{ type: 'GO' }] }, results });
   const options = {
     nodes: '3',
-    'time-limit': '8',
+    'time-limit': SOAK ? '8' : '4',
     rate: '30',
     'max-delay-ms': '10',
     nemesis: 'kill:leader@0.2,deploy@0.2',
   };
-  const runs = seeds(2).map((seed) => simulateActors(scenario, seed, options));
+  const runs = (SOAK ? seeds(2) : [2]).map((seed) => simulateActors(scenario, seed, options));
   expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
   // Only a timeout leads to the state "late".
   expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);
@@ -138,11 +144,14 @@ it('random machines with children pass under every fault', () => {
   }
 });
 
-it.each(Object.entries({ order, seats }))('%s loses nothing when executors hang and die', (_, model) => {
-  const nemesis = 'executor-hangs@1,executor-dies@3,kill@0.3,duplicate:0.05';
-  for (const seed of seeds(1)) {
-    const { failure, stats } = simulateActors(model, seed, { nodes: '3', 'time-limit': '4', nemesis });
-    expect(failure, `seed ${seed}`).toBeNull();
-    expect(stats.faults['executor-dies']).toBeGreaterThan(0);
-  }
-});
+it.each(Object.entries({ order, ...(SOAK && { seats }) }))(
+  '%s loses nothing when executors hang and die',
+  (_, model) => {
+    const nemesis = 'executor-hangs@1,executor-dies@3,kill@0.3,duplicate:0.05';
+    for (const seed of seeds(1)) {
+      const { failure, stats } = simulateActors(model, seed, { nodes: '3', 'time-limit': '4', nemesis });
+      expect(failure, `seed ${seed}`).toBeNull();
+      expect(stats.faults['executor-dies']).toBeGreaterThan(0);
+    }
+  },
+);

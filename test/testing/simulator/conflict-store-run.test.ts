@@ -9,7 +9,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 // `npx tsx src/cli/main.ts sim --workload lww-kv --test-count 2000` does the same with any number of seeds.
 const FIRST_SEED = 24;
@@ -32,8 +32,8 @@ describe('the conflict store under every fault', () => {
     expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
   });
 
-  it('keeps its promises for six seeds', () => {
-    for (const options of [1, 2, 3, 4, 5, 6].map((seed) => drawn(seed)))
+  it('keeps its promises for the first seeds', () => {
+    for (const options of [1, 2, ...soakOnly(3, 4, 5, 6)].map((seed) => drawn(seed)))
       expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
   });
 

@@ -16,7 +16,8 @@ import {
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 
-const SEEDS = Array.from({ length: 2 * MORE }, (_, i) => i + 1);
+/** In the run of seed 2, each workload with a log restores a snapshot. */
+const SEEDS = SOAK ? Array.from({ length: 2 * MORE }, (_, i) => i + 1) : [2];
 
 function run(workload: Workload, seed: number, more: Partial<SimulationOptions> = {}) {
   return createRun({ ...drawOptions(seed, workload), ...more }).run();

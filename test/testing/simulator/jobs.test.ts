@@ -87,7 +87,7 @@ describe('actorum sim --jobs', () => {
   it.each([...soakOnly([[]], [['--verbose', '--tail']]), [['--json']]])(
     'tells of the lowest seed that fails, and of none behind it: %j',
     async (args) => {
-      const all = [...FAILING, '--test-count', '6', ...args];
+      const all = [...FAILING, '--test-count', SOAK ? '6' : '4', ...args];
       const alone = await run([...all, '--jobs', '1']);
       expect(alone.code).toBe(1);
       expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
@@ -102,7 +102,7 @@ describe('actorum sim --jobs', () => {
     const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const { code, printed } = await run(
-      [...FAILING, ...['--test-count', '6', '--jobs', '2', '--trace', trace, '--report', page]],
+      [...FAILING, ...['--test-count', SOAK ? '6' : '3', '--jobs', '2', '--trace', trace, '--report', page]],
       SOAK ? built : answering(replyTo),
     );
     expect(code).toBe(1);

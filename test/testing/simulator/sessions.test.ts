@@ -5,8 +5,8 @@ import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator
 import { MORE, SOAK, soakOnly } from '../../support/more.ts';
 
 /** Short lives of a cluster whose clients move between nodes and read from followers by token. */
-const SEEDS = 40 * MORE;
-const GROUP = 20;
+const SEEDS = SOAK ? 40 * MORE : 25;
+const GROUP = SOAK ? 20 : 5;
 const SECONDS = 1.5;
 
 /** What the reads by token of all these runs met, together. */

@@ -7,7 +7,7 @@ import { Schedule } from '../../../src/testing/simulator/schedule.ts';
 import type { Body } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
 import { Prng } from '../../../src/util/prng.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 function wire(onlyLines = false) {
   const schedule = new Schedule();
@@ -36,7 +36,7 @@ function wire(onlyLines = false) {
 describe('messages between simulated nodes', () => {
   it.each(['lin-kv', 'ryw-kv'] as const)('leave the same trace handed over or as lines: %s', (workload) => {
     for (const seed of [4, ...soakOnly(11, 23)]) {
-      const options = { ...drawOptions(seed, workload), seconds: 4 };
+      const options = { ...drawOptions(seed, workload), seconds: SOAK ? 4 : 2 };
       const [handed, lines] = [simulate(options), simulate({ ...options, onlyLines: true })];
       expect(handed.failure).toBe(lines.failure);
       expect(handed.stats.committed).toBeGreaterThan(0);
@@ -48,7 +48,7 @@ describe('messages between simulated nodes', () => {
 
   it('leave the same trace in the conflict store, too', () => {
     for (const seed of [4, ...soakOnly(11)]) {
-      const options = { ...drawOptions(seed, 'lww-kv'), seconds: 4 };
+      const options = { ...drawOptions(seed, 'lww-kv'), seconds: SOAK ? 4 : 2 };
       const [handed, lines] = [
         simulateConflictStore(options),
         simulateConflictStore({ ...options, onlyLines: true }),
