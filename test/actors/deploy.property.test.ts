@@ -6,7 +6,7 @@ import { parseDetails } from '../../src/actors/record.ts';
 import { explainUnknown, show } from '../../src/actors/step.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Prng } from '../../src/util/prng.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
 import { type After, buildMachine, type Child, type Code, Editor, EVENTS, HARMLESS } from './random-code.ts';
 
@@ -204,7 +204,7 @@ function keysOf(row: ActorRow): readonly string[] {
 
 it('no deploy gives running work another meaning or loses an event, and check-upgrade predicts each wait and each loss', async () => {
   const totals = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0, kept: 0 };
-  for (let seed = 1; seed <= 12 * MORE; seed += 1) {
+  for (let seed = 1; seed <= (SOAK ? 12 * MORE : 5); seed += 1) {
     const run = new Run(seed);
     await run.play().catch((error: Error) => {
       throw Object.assign(error, { message: `seed ${seed}: ${error.message}` });

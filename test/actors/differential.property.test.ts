@@ -9,7 +9,7 @@ import { machineOf } from '../../src/actors/xstate-internals.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { Tape } from '../runtime/accelerate/tape.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { MemoryOwner } from './memory-owner.ts';
 import { EVENTS, randomSystem, VALUES, World } from './random-system.ts';
 
@@ -58,6 +58,10 @@ function describe(root: Ref): string {
 
 /** Seeds in which a delayed event is kept as undelivered. */
 const WITH_DEAD_LETTERS = [61, 117];
+/** Seeds that notice the bugs of scripts/mutants.list.ts. */
+const WITH_PLANTED_BUGS = [17, 26];
+
+const firstSeeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
 
 /** Returns the number of comparisons. */
 async function compare(x: typeof newest, seed: number): Promise<number> {
@@ -169,16 +173,13 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
 }
 
 it.each([
-  ['newest', newest, 26],
-  ['oldest', oldest as unknown as typeof newest, 6],
+  ['newest', newest, SOAK ? firstSeeds(26 * MORE) : [...firstSeeds(6), ...WITH_PLANTED_BUGS]],
+  ['oldest', oldest as unknown as typeof newest, firstSeeds(SOAK ? 6 * MORE : 2)],
 ])(
   'a durable actor equals a stock actor of the %s supported XState',
-  async (_, x, count) => {
+  async (_, x, chosen) => {
     const { SEED } = process.env;
-    const seeds =
-      SEED === undefined
-        ? [...WITH_DEAD_LETTERS, ...Array.from({ length: count * MORE }, (_, i) => i + 1)]
-        : [Number(SEED)];
+    const seeds = SEED === undefined ? [...WITH_DEAD_LETTERS, ...chosen] : [Number(SEED)];
     let compared = 0;
     for (const seed of seeds) compared += await compare(x, seed);
     expect(compared).toBeGreaterThan(SEED === undefined ? 8 * seeds.length : 0);

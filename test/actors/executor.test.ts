@@ -10,6 +10,7 @@ import { NO_SANDBOX } from '../../src/actors/executor/ports.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../src/actors/owner-attempts.ts';
 import { listInvocations, parseDetails } from '../../src/actors/record.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
+import { SOAK } from '../support/more.ts';
 import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 /** What an owner does when its executor is slow, is held or ends. `hostile-actors.test.ts` has real processes. */
@@ -17,6 +18,8 @@ import { MemoryOwner, tickingClock } from './memory-owner.ts';
 const event = (type: string) => ({ type: 'send', event: JSON.stringify({ type }) });
 
 /** An owner of actors whose steps take `clock.stepMs`, and whose calls end when the test says so. */
+const FLOOD_EVENTS = SOAK ? 3000 : 1000;
+
 function shop() {
   const calls: { readonly key: string; end(): void }[] = [];
   const steps: string[] = [];
@@ -29,7 +32,7 @@ function shop() {
   });
   const charge = fromPromise(({ self }) => new Promise<void>((end) => calls.push({ key: self.id, end })));
   const flood = fromCallback(({ sendBack }) => {
-    for (let count = 0; count < 3000; count += 1) sendBack({ type: 'QUICK' });
+    for (let count = 0; count < FLOOD_EVENTS; count += 1) sendBack({ type: 'QUICK' });
   });
   const machine = createMachine({
     id: 't',
@@ -272,7 +275,7 @@ describe('actors take turns', () => {
     while (steps.length === 0) await owner.run(1);
     owner.begin('t/other', event('QUICK'));
     await owner.settle();
-    expect(steps).toHaveLength(3001);
+    expect(steps).toHaveLength(FLOOD_EVENTS + 1);
     expect(steps.indexOf('t/other')).toBeLessThan(500);
   });
 });

@@ -5,7 +5,7 @@ import { ActorTypes } from '../../src/actors/actor-types.ts';
 import type { RunnerHost } from '../../src/actors/executor/ports.ts';
 import { listInvocations } from '../../src/actors/record.ts';
 import type { SourceOptions } from '../../src/actors/sources.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 type Call = {
@@ -189,7 +189,7 @@ describe('slots', () => {
         expect(open()).toHaveLength(5);
       },
     );
-    await fc.assert(property, { numRuns: 8 * MORE });
+    await fc.assert(property, { numRuns: SOAK ? 8 * MORE : 3 });
   });
 });
 

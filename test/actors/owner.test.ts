@@ -21,6 +21,7 @@ import {
 import { order } from '../../examples/order/order.ts';
 import { MAX_CRASHES } from '../../src/actors/invocations.ts';
 import { Owner } from '../../src/actors/owner.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 /** A machine of the type `t`, without the checks of XState's types. */
@@ -499,15 +500,17 @@ describe('timers', () => {
 
   it('all fire when thousands are due at once', async () => {
     const owner = new MemoryOwner([lease]);
-    for (let id = 0; id < 2500; id += 1) owner.begin(`t/${id}`, { type: 'create' });
+    // More than fit into one batch.
+    const actors = SOAK ? 2500 : 1100;
+    for (let id = 0; id < actors; id += 1) owner.begin(`t/${id}`, { type: 'create' });
     await owner.settle();
     await owner.advance(100);
-    expect([...owner.rows.values()].filter(([, row]) => row.view.includes('free'))).toHaveLength(2500);
+    expect([...owner.rows.values()].filter(([, row]) => row.view.includes('free'))).toHaveLength(actors);
   });
 });
 
 describe('a bug', () => {
-  it.each([
+  it.each<[string, unknown, string]>([
     ['throws', () => JSON.parse('{'), 'fails on GO: Expected property name'],
     [
       'throws no error',
@@ -517,7 +520,11 @@ describe('a bug', () => {
       'fails on GO: null',
     ],
     ['never rests', raise(GO), 'more than 100000 transitions'],
-    ['sends itself events for ever', ({ self }: Args) => self.send(GO), 'more than 100000 transitions'],
+    ...soakOnly<[string, unknown, string][]>([
+      'sends itself events for ever',
+      ({ self }: Args) => self.send(GO),
+      'more than 100000 transitions',
+    ]),
     [
       'keeps a function',
       assign({ a: () => ({ list: [0, () => {}] }) }),

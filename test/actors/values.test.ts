@@ -8,7 +8,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Codec, plainText } from '../../src/actors/values.ts';
 import { loadPolyfills } from '../../src/server/load-machines.ts';
 import { codePoint } from '../support/code-point.ts';
-import { MORE, SOAK } from '../support/more.ts';
+import { MORE } from '../support/more.ts';
 
 class Point {
   x = 1;
@@ -227,7 +227,6 @@ it('keeps any error', () => {
       error.point = Object.assign(new Point(), { error });
       expect(stored(stored(error)).message).toBe('no');
     }),
-    { numRuns: SOAK ? 100 * MORE : 40 },
   );
 });
 

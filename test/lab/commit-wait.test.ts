@@ -7,7 +7,7 @@ import { type Story, tell } from '../../src/lab/story.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 import { commitWait } from '../../src/lab/strategies/last-writer-wins.ts';
 import { wall } from '../../src/lab/strategies/wall.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, soakOnly } from '../support/more.ts';
 import { histories, NODES, SETTINGS } from './histories.ts';
 
 function settings(uncertaintyMs: number) {
@@ -103,14 +103,10 @@ describe('commit-wait, compared with the true time', () => {
     expect(inversionsIn(tell(chainScript(3, 50, 1), commitWait, settings(50)))).toBe(0);
   });
 
-  it.each([0, 1, 100, 5000])(
+  it.each([0, 100, ...soakOnly(1, 5000)])(
     'has the expected verdicts with a skew of %i ms, for many seeds and sizes',
     (skewMs) => {
-      for (const [seed, nodes] of [
-        [1, 2],
-        [2, 3],
-        [3, 7],
-      ] as const) {
+      for (const [seed, nodes] of [[1, 2], [2, 3], ...soakOnly([3, 7] as const)] as const) {
         const results = runLab({ strategies: STRATEGIES, skewMs, nodes, seed }, ['commit-wait']);
         expect(surprises(results), `seed ${seed}`).toEqual([]);
       }

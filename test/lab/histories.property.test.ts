@@ -4,6 +4,7 @@ import type { Script } from '../../src/lab/script.ts';
 import { tell } from '../../src/lab/story.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
 import type { Strategy } from '../../src/lab/strategies/strategy.ts';
+import { MORE } from '../support/more.ts';
 import { histories, leftBy, pastsOf, SETTINGS, scriptOf, shownBy } from './histories.ts';
 
 /**
@@ -32,7 +33,7 @@ describe('in random histories', () => {
         expect(story.converged).toBe(true);
         expect(story.anomalies).toEqual({ lost: [], falseSiblings: [] });
       }),
-      { seed: 11, numRuns: 300 },
+      { seed: 11, numRuns: 100 * MORE },
     );
   });
 
@@ -43,7 +44,7 @@ describe('in random histories', () => {
         expect(shown).toEqual(expect.arrayContaining(left));
         expect(story.anomalies.lost).toEqual([]);
       }),
-      { seed: 12, numRuns: 300 },
+      { seed: 12, numRuns: 100 * MORE },
     );
   });
 
@@ -55,7 +56,7 @@ describe('in random histories', () => {
         expect(shown.length).toBeLessThanOrEqual(1);
         expect(story.converged).toBe(true);
       }),
-      { seed: 13, numRuns: 300 },
+      { seed: 13, numRuns: 100 * MORE },
     );
   });
 
@@ -73,7 +74,7 @@ describe('in random histories', () => {
             if (happening.type === 'write') expect(versions.map(({ id }) => id)).toEqual([happening.id]);
           }
         }),
-        { seed: 16, numRuns: 200 },
+        { seed: 16, numRuns: 60 * MORE },
       );
     },
   );
@@ -85,7 +86,7 @@ describe('in random histories', () => {
         const pasts = pastsOf(story.events);
         expect(new Map([...story.writes].map(([id, { past }]) => [id, past]))).toEqual(pasts);
       }),
-      { seed: 14, numRuns: 600 },
+      { seed: 14, numRuns: 150 * MORE },
     );
   });
 

@@ -3,7 +3,7 @@ import type { LabOptions, Outcome } from '../../src/lab/experiments/experiment.t
 import { gapOf } from '../../src/lab/experiments/schedules.ts';
 import { runLab, surprises } from '../../src/lab/lab.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
-import { MORE } from '../support/more.ts';
+import { MORE, soakOnly } from '../support/more.ts';
 
 /** All experiments except the two slow ones, which `commit-wait.test.ts` and `metadata.test.ts` cover. */
 const QUICK = ['skew-loss', 'causal-skew', 'backward-step', 'tombstone', 'siblings', 'amnesia'];
@@ -23,7 +23,7 @@ function outcome(experiment: string, strategy: string, some: Partial<LabOptions>
 
 describe('the verdicts', () => {
   it.each(Array.from({ length: MORE }, (_, i) => i + 1))('match the theory, seed %i', (seed) => {
-    for (const nodes of [2, 3, 5, 9]) {
+    for (const nodes of [2, 5, ...soakOnly(3, 9)]) {
       for (const skewMs of [0, 1, 40, 500, 20_000]) {
         // Two of the experiments do not use skewed clocks.
         const names = skewMs === 500 ? QUICK : QUICK.filter((name) => !TIMELESS.includes(name));
@@ -35,7 +35,7 @@ describe('the verdicts', () => {
 
   it('match the theory for an ε below and above the skew', () => {
     const strategies = STRATEGIES.filter(({ name }) => name === 'commit-wait');
-    for (const epsilonMs of [0, 7, 499, 5000, 3_600_000]) {
+    for (const epsilonMs of [7, 5000, ...soakOnly(0, 499, 3_600_000)]) {
       expect(surprises(runLab(options({ strategies, epsilonMs }))), `ε ${epsilonMs}`).toEqual([]);
     }
   });

@@ -42,7 +42,7 @@ describe('a trace', () => {
         expect(sent.has(record.id)).toBe(false);
         sent.add(record.id);
       }
-      if (record.kind === 'receive' || record.kind === 'lost') expect(sent).toContain(record.id);
+      if (record.kind === 'receive' || record.kind === 'lost') expect(sent.has(record.id)).toBe(true);
     }
     expect(sent.size).toBeGreaterThan(100);
   });

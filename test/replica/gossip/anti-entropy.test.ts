@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
 import { answer, MESSAGE_BYTES, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
@@ -62,7 +63,8 @@ function repair(ours: Items, theirs: Items, limit = 100): Cost {
     }
   }
   expect(ours.shared.digest('')).toBe(theirs.shared.digest(''));
-  expect(new Map(ours.shared.entries())).toEqual(new Map(theirs.shared.entries()));
+  // `toEqual` is much slower for large maps.
+  assert.deepEqual(new Map(ours.shared.entries()), new Map(theirs.shared.entries()));
   return cost;
 }
 
@@ -114,14 +116,16 @@ describe('a comparison of two stores', () => {
   });
 
   it('fills an empty store, whichever side starts, in messages of limited size', () => {
+    const keys = SOAK ? 20_000 : 8000;
     for (const [ours, theirs] of [
-      [store(20_000), store(0)],
-      [store(0), store(20_000)],
+      [store(keys), store(0)],
+      [store(0), store(keys)],
     ] as const) {
       const { news, largest, bytes } = repair(ours, theirs);
-      expect(news).toBe(20_000);
+      expect(news).toBe(keys);
       expect(largest).toBeLessThan(MESSAGE_BYTES * 1.1);
-      expect(bytes).toBeLessThan(20_000 * 120);
+      expect(bytes).toBeGreaterThan(MESSAGE_BYTES * 1.1);
+      expect(bytes).toBeLessThan(keys * 120);
     }
   });
 

@@ -3,10 +3,11 @@ import { describe, expect, it } from 'vitest';
 import type { ClientOperation, ClientOutcome } from '../../../machines/operations.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { SOAK } from '../../support/more.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';
 
 // Nodes whose disks lose unsynced writes in a crash. A fixed seed gives the same cases in every run.
-fc.configureGlobal({ seed: 11, numRuns: 60 });
+fc.configureGlobal({ seed: 11, numRuns: SOAK ? 60 : 25 });
 
 type Vector = readonly (readonly [string, number])[];
 type Asked = { readonly node: string; readonly op: ClientOperation; readonly value: number | null };

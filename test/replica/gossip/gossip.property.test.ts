@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { MESSAGE_BYTES } from '../../../src/replica/gossip/anti-entropy.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { CALM, ReplicaCluster, type Sent } from '../../support/replica-cluster.ts';
 
 const node = fc.nat(4);
@@ -129,7 +129,7 @@ describe('replicas that gossip', () => {
           for (const { text } of sent) expect(text.length).toBeLessThan(300);
         },
       ),
-      { seed: 2, numRuns: 12 * MORE },
+      { seed: 2, numRuns: SOAK ? 12 * MORE : 5 },
     );
   });
 

@@ -110,7 +110,7 @@ describe('tombstones', () => {
     let runs = 0;
     let drops = 0;
     const moments = Array.from({ length: 5 }, (_, i) => 250 + 300 * i);
-    const restartMoments = SOAK ? moments : [550, 1150];
+    const restartMoments = SOAK ? moments : [1150];
     const restarts = [
       null,
       ...['n1', 'n2'].flatMap((name) => restartMoments.map((atMs) => ({ name, atMs }))),

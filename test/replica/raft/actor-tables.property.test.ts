@@ -11,7 +11,7 @@ import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { readChangedValue, type SnapshotReader } from '../../../src/runtime/ports.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { editText, textEdit } from '../../support/text-edits.ts';
 
 /** One name begins with another one, and one sorts differently by bytes and by code units. */
@@ -172,7 +172,7 @@ it('rows and histories are what the owner wrote, after restarts, snapshots and r
       for (const name of NAMES) node.tables.apply({ name, timeMs: 0, row: null }, ++node.index);
       expect(node.namesIn('').filter((name) => !name.startsWith('deleted/'))).toEqual([]);
     }),
-    { numRuns: 100 * MORE },
+    { numRuns: SOAK ? 100 * MORE : 30 },
   );
 });
 

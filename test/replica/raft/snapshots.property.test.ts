@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import { proposal, write } from '../../support/messages.ts';
+import { SOAK } from '../../support/more.ts';
 import { type Envelope, partition, RaftNetwork } from '../../support/raft-network.ts';
 
 /**
@@ -146,6 +147,7 @@ class World {
 
 describe('a snapshot', () => {
   it('equals the state of its sender, whatever messages are lost and whichever nodes restart', () => {
+    const runs = SOAK ? 60 : 25;
     let installed = 0;
     fc.assert(
       fc.property(
@@ -161,8 +163,8 @@ describe('a snapshot', () => {
           for (const other of others) expect(other).toEqual(first);
         },
       ),
-      { seed: 11, numRuns: 60 },
+      { seed: 11, numRuns: runs },
     );
-    expect(installed, 'some runs install a snapshot').toBeGreaterThanOrEqual(60);
+    expect(installed, 'some runs install a snapshot').toBeGreaterThanOrEqual(runs);
   });
 });

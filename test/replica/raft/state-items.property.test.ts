@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
@@ -10,7 +11,7 @@ import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { CrashEngine } from '../../support/crash-engine.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 /**
  * The items on a real disk, beside a map. The node crashes anywhere, and starts without searching its state, as with
@@ -78,7 +79,7 @@ class Node {
   }
 }
 
-it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
+it.each(Array.from({ length: SOAK ? 4 * MORE : 1 }, (_, seed) => seed))(
   'behave like a sorted map, with seed %i',
   (seed) => {
     const prng = new Prng(seed);
@@ -104,10 +105,10 @@ it.each(Array.from({ length: 4 * MORE }, (_, seed) => seed))(
         prng.pick([null, '', '3', '31']),
       ];
       expect(items.get(one)).toBe(model.get(one));
-      expect([...items.scan(prefix, after)]).toEqual(sorted(model, prefix, after));
+      assert.deepEqual([...items.scan(prefix, after)], sorted(model, prefix, after));
       if (frozen === null) frozen = { items: items.freeze(disk.openSnapshot()), model: new Map(model) };
       else if (prng.chance(0.3)) {
-        expect([...frozen.items.scan('')]).toEqual(sorted(frozen.model, '', null));
+        assert.deepEqual([...frozen.items.scan('')], sorted(frozen.model, '', null));
         frozen.items.close();
         frozen = null;
       }

@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HistoryError, type Json, parseHistory, readHistory } from '../../../src/testing/histories/index.ts';
-
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 const valueIn = (edn: string) => parseHistory(`{:type :invoke, :value ${edn}\n}`)[0]?.value;
 
@@ -111,7 +110,7 @@ describe('the layout of a file does not matter:', () => {
             expect(outcomeOf([damaged.slice(0, cut), damaged.slice(cut)])).toEqual(outcomeOf([damaged]));
           },
         ),
-        { numRuns: 2000 * MORE },
+        { numRuns: SOAK ? 2000 * MORE : 500 },
       );
     },
     60_000 * MORE,

@@ -6,7 +6,7 @@ import {
   KEY_DOES_NOT_EXIST,
   PRECONDITION_FAILED,
 } from '../../../src/testing/histories/index.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { isLinearizableByTrial } from './brute-force.ts';
 import { randomFrom, simulateRegisters } from './simulated-registers.ts';
 
@@ -127,7 +127,7 @@ test('a large history of atomic registers has the verdict "ok"', () => {
     expect(result.verdict, result.reason).toBe('ok');
     expect(result.keys.length).toBe(keys.length);
   });
-  fc.assert(property, { seed: SEED, numRuns: 15 * MORE });
+  fc.assert(property, { seed: SEED, numRuns: SOAK ? 15 * MORE : 5 });
 });
 
 test('the checker handles ten thousand operations of twenty processes, and finds one wrong result among them', () => {

@@ -7,7 +7,7 @@ import {
   checkSessions,
   linearizableEvents,
 } from '../../../src/testing/histories/index.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import type { Fault, LogOptions } from './simulated-log.ts';
 import { FAULTS, simulateLog } from './simulated-log.ts';
 
@@ -36,9 +36,11 @@ test('a correct log has no violations', () => {
       expect(checkIndices(events).violations.map(({ text }) => text)).toEqual([]);
       expect(checkLinearizability(linearizableEvents(events)).verdict).not.toBe('illegal');
     }),
-    { seed: SEED, numRuns: 300 * MORE },
+    { seed: SEED, numRuns: SOAK ? 300 * MORE : 100 },
   );
 });
+
+const SEEDS = SOAK ? 10 : 3;
 
 const history = (fault: Fault | undefined, seed: number) =>
   simulateLog({
@@ -54,7 +56,7 @@ const history = (fault: Fault | undefined, seed: number) =>
   });
 
 test('the same log without a fault keeps all four guarantees', () => {
-  for (let seed = 1; seed <= 10; seed += 1) {
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
     const { verdict, guarantees } = checkSessions(history(undefined, seed));
     expect(verdict).toBe('ok');
     expect(Object.values(guarantees).map((one) => one.verdict)).toEqual(['ok', 'ok', 'ok', 'ok']);
@@ -75,7 +77,7 @@ const BREAKS: { readonly [fault in Fault]: readonly string[] } = {
 };
 
 test.each(FAULTS)('a log with the fault "%s" has violations in every run', (fault) => {
-  for (let seed = 1; seed <= 10; seed += 1) {
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
     const events = history(fault, seed);
     const found = new Set<string>(checkSessions(events).violations.map(({ guarantee }) => guarantee));
     if (checkIndices(events).verdict === 'illegal') found.add('indices');
