@@ -8,9 +8,15 @@ import type { Key } from './engine.ts';
  */
 
 const POLYNOMIAL = 0x82f63b78;
-/** Eight tables of 256 entries, one after the other. */
-const TABLES = makeTables();
-const at = (table: number, byte: number) => TABLES[(table << 8) | (byte & 0xff)] as number;
+/** Eight tables of 256 entries. The loop reads them without a helper, which is slow unless V8 inlines it. */
+const T0 = makeTable(0);
+const T1 = makeTable(1);
+const T2 = makeTable(2);
+const T3 = makeTable(3);
+const T4 = makeTable(4);
+const T5 = makeTable(5);
+const T6 = makeTable(6);
+const T7 = makeTable(7);
 
 /**
  * The checksum of the bytes from `from` up to, and without, `to`.
@@ -22,34 +28,33 @@ export function crc32c(bytes: Uint8Array, from: number, to: number, crc = 0): nu
   let i = from;
   for (; i + 8 <= to; i += 8) {
     c =
-      at(7, c ^ (bytes[i] as number)) ^
-      at(6, (c >>> 8) ^ (bytes[i + 1] as number)) ^
-      at(5, (c >>> 16) ^ (bytes[i + 2] as number)) ^
-      at(4, (c >>> 24) ^ (bytes[i + 3] as number)) ^
-      at(3, bytes[i + 4] as number) ^
-      at(2, bytes[i + 5] as number) ^
-      at(1, bytes[i + 6] as number) ^
-      at(0, bytes[i + 7] as number);
+      (T7[(c ^ (bytes[i] as number)) & 0xff] as number) ^
+      (T6[((c >>> 8) ^ (bytes[i + 1] as number)) & 0xff] as number) ^
+      (T5[((c >>> 16) ^ (bytes[i + 2] as number)) & 0xff] as number) ^
+      (T4[((c >>> 24) ^ (bytes[i + 3] as number)) & 0xff] as number) ^
+      (T3[bytes[i + 4] as number] as number) ^
+      (T2[bytes[i + 5] as number] as number) ^
+      (T1[bytes[i + 6] as number] as number) ^
+      (T0[bytes[i + 7] as number] as number);
   }
-  for (; i < to; i += 1) c = at(0, c ^ (bytes[i] as number)) ^ (c >>> 8);
+  for (; i < to; i += 1) c = (T0[(c ^ (bytes[i] as number)) & 0xff] as number) ^ (c >>> 8);
   return ~c >>> 0;
 }
 
 /** The checksum of a text whose characters are at most U+00FF and stand for one byte each. */
 export function crc32cOfKey(key: string): number {
   let c = ~0;
-  for (let i = 0; i < key.length; i += 1) c = at(0, c ^ key.charCodeAt(i)) ^ (c >>> 8);
+  for (let i = 0; i < key.length; i += 1) c = (T0[(c ^ key.charCodeAt(i)) & 0xff] as number) ^ (c >>> 8);
   return ~c >>> 0;
 }
 
-function makeTables(): Int32Array {
-  const tables = new Int32Array(8 * 256);
-  for (let n = 0; n < tables.length; n += 1) {
-    let c = n < 256 ? n : (tables[n - 256] as number);
-    for (let bit = 0; bit < 8; bit += 1) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
-    tables[n] = c;
-  }
-  return tables;
+/** The remainder of each byte, if so many zero bytes follow it. */
+function makeTable(zeros: number): Int32Array {
+  return Int32Array.from({ length: 256 }, (_, byte) => {
+    let c = byte;
+    for (let bit = 0; bit < 8 * (1 + zeros); bit += 1) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
+    return c;
+  });
 }
 
 /** Converts the content of records to the values of an engine, and detects damage. */
