@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
-import { newSchema, sweep } from '../support/postgres.ts';
+import { SOAK } from '../support/more.ts';
+import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
+import { readText, sendPlainly } from './plain-request.ts';
 
 /** Whether test/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
@@ -32,6 +34,14 @@ export type OwnNodes = {
   restart(actors?: NodeOptions['actors']): Promise<void>;
 };
 
+type Database = Pick<NodeOptions, 'store' | 'storeSchema'> & { giveBack?(): void };
+
+/** In the soak, each test of the conformance suite has a new schema, and each worker has its own connections. */
+async function chooseDatabase(given: NodeOptions): Promise<Database> {
+  if (given.store !== undefined || !onPostgres()) return given;
+  return SOAK ? newSchema() : borrowSchema();
+}
+
 /** Starts real nodes in this process, until the end of the test. */
 export async function ownNodes(
   actors: NodeOptions['actors'],
@@ -42,8 +52,7 @@ export async function ownNodes(
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
   const ids = Array.from({ length: count }, (_, position) => `n${position}`);
   const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position] as string]));
-  const { store, storeSchema } =
-    more.store !== undefined ? more : onPostgres() ? await newSchema() : ({} as NodeOptions);
+  const { store, storeSchema, giveBack } = await chooseDatabase(more);
   // A busy machine must not interrupt a step.
   const storeOf = (position: number) =>
     store === undefined
@@ -65,17 +74,18 @@ export async function ownNodes(
   onTestFinished(async () => {
     client.close();
     await Promise.all(nodes.map((node) => node.stop()));
+    giveBack?.();
     rmSync(directory, { recursive: true, force: true });
   });
   const ask: OwnNodes['ask'] = async (method, path, body, headers = {}) => {
-    const text = typeof body === 'string' ? body : (JSON.stringify(body) ?? null);
+    const text = typeof body === 'string' ? body : JSON.stringify(body);
     // A connection of the pool would be one to an earlier start.
-    const answer = await fetch(urls[0] + path, {
+    const answer = await sendPlainly(urls[0] + path, {
       method,
       body: text,
       headers: { connection: 'close', ...headers },
     });
-    return { status: answer.status, body: await answer.json() };
+    return { status: answer.statusCode, body: JSON.parse(await readText(answer)) };
   };
   return {
     client,
@@ -84,8 +94,8 @@ export async function ownNodes(
     ask,
     async forgetRecentSteps() {
       if (store !== undefined) return sweep(storeSchema as string);
-      // Only a checkpoint takes the steps out of the log, which a start replays.
-      for (let count = 0; count < 20; count += 1) await client.put('filler', 'x'.repeat(1_000_000));
+      // A start replays the log after the latest checkpoint, and a compaction takes one.
+      expect(await ask('POST', '/compact', {})).toMatchObject({ status: 200 });
     },
     async restart(code = actors) {
       const { leader } = (await ask('GET', '/members')).body;

@@ -9,6 +9,7 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  statfsSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
@@ -47,8 +48,16 @@ const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
 const execute = promisify(execFile);
 const run = (program: string, ...args: string[]) => execute(join(BIN, program), args, { ...USER, cwd: '/' });
 
+/** A file system in memory, if there is a large one. A server creates and syncs thousands of files. */
+function chooseRoot(): string {
+  const memory = '/dev/shm';
+  if (!existsSync(memory)) return tmpdir();
+  const { bavail, bsize } = statfsSync(memory);
+  return bavail * bsize > 4 * 1024 ** 3 ? memory : tmpdir();
+}
+
 function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'actorum-pg-'));
+  const folder = mkdtempSync(join(chooseRoot(), 'actorum-pg-'));
   if (USER.uid !== undefined) chownSync(folder, USER.uid, USER.gid);
   return folder;
 }
@@ -226,6 +235,47 @@ export async function newSchema(): Promise<{ server: PostgresServer; store: stri
   shared ??= PostgresServer.start();
   const server = await shared;
   return { server, store: server.url, storeSchema: `test_${++schemas}` };
+}
+
+const LOCK_NOT_AVAILABLE = '55P03';
+let warmPool: pg.Pool | undefined;
+const returnedSchemas: string[] = [];
+
+/**
+ * An empty store on the shared server, for a test that leaves the definition of its schema alone. Such tests share
+ * schemas and connections, because the server needs more time to create and compile the functions than to run them.
+ * Call `giveBack` when all workers have stopped.
+ */
+export async function borrowSchema(): Promise<{
+  server: PostgresServer;
+  store: pg.Pool;
+  storeSchema: string;
+  giveBack(): void;
+}> {
+  const { server, store, storeSchema: unused } = await newSchema();
+  warmPool ??= new pg.Pool({ connectionString: store, max: 30, allowExitOnIdle: true }).on('error', () => {});
+  const used = returnedSchemas.pop();
+  const storeSchema = used !== undefined && (await empty(server, used)) ? used : unused;
+  return { server, store: warmPool, storeSchema, giveBack: () => void returnedSchemas.push(storeSchema) };
+}
+
+/** Gives the tables the rows of a new schema. @returns false if a statement of a stopped worker still uses them */
+async function empty(server: PostgresServer, schema: string): Promise<boolean> {
+  const rows = await server.sql('select tablename from pg_tables where schemaname = $1', [schema]);
+  const tables = rows.map(({ tablename }) => tablename);
+  const emptied = tables.filter((table) => table !== 'store' && table !== 'marker');
+  try {
+    await server.sql(`set local search_path = ${schema};
+      lock table ${tables.join()} in exclusive mode nowait;
+      ${emptied.map((table) => `delete from ${table};`).join('')}
+      insert into partitions select generate_series(0, 255);
+      with old as (delete from store returning version)
+        insert into store (version, cluster, secret) select version, gen_random_uuid(), gen_random_uuid() from old`);
+    return true;
+  } catch (error) {
+    if ((error as pg.DatabaseError).code === LOCK_NOT_AVAILABLE) return false;
+    throw error;
+  }
 }
 
 /** Lets an hour pass for the old steps of a schema of the shared server, and waits until a worker has deleted them. */

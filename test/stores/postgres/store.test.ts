@@ -25,7 +25,17 @@ import { hasPgBouncer, hasPostgres, newSchema, startPgBouncer, sweep } from '../
 import { editText, textEdit } from '../../support/text-edits.ts';
 import { register } from './machines.ts';
 import { DatabaseProxy } from './proxy.ts';
-import { ACTORS, captured, connected, PATIENT, range, worker, workers, write } from './workers.ts';
+import {
+  ACTORS,
+  captured,
+  connected,
+  PATIENT,
+  range,
+  warmWorker,
+  worker,
+  workers,
+  write,
+} from './workers.ts';
 
 it('keeps the partitions of names, which databases have stored', () => {
   expect(['order/o-17', 'a/', 'counter/😀'].map(partitionOf)).toEqual([104, 106, 118]);
@@ -117,7 +127,8 @@ it('runs no copy of a forwarded request after its refusal, so the client gets th
 
 describe.skipIf(!hasPostgres)('a worker', () => {
   it('stores what PostgreSQL cannot hold as it is, in one batch with others, and its views stay readable', async () => {
-    const { store, storeSchema, sql } = await workers();
+    const { server, store, storeSchema } = await newSchema();
+    const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
     const odd = createMachine({
       id: 'a/b%\0',
       version: '\0',
@@ -126,7 +137,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     });
     const node = await worker({
       store,
-      storeSchema: `${storeSchema}_b`,
+      storeSchema,
       actors: { ...ACTORS, [odd.id]: odd },
     });
     const ids = [
@@ -151,21 +162,21 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       node.send('alarm', 'a', { type: 'ARM', number: 1, ms: 1e300 }),
     ]);
     await node.stop();
-    const next = await worker({ store, storeSchema: `${storeSchema}_b` });
+    const next = await worker({ store, storeSchema });
     for (const [position, id] of ids.entries()) {
       expect(await next.send('register', id, write(held(id)), { idempotencyKey: id.slice(0, 255) })).toEqual(
         first[position],
       );
       await expect(next.create('register', id)).rejects.toMatchObject({ status: 409 });
     }
-    const rows = await sql('select type, id, context, next_timer from $schema_b.actors');
+    const rows = await sql('select type, id, context, next_timer from $schema.actors');
     expect(rows.filter(({ context }) => context !== null)).toHaveLength(ids.length + 2);
     expect(rows.find(({ id }) => id === '\\u0000')?.context.value['\\u0000']).toBe('\\u0000');
-    expect(await sql('select from $schema_b.history where event is not null')).toHaveLength(ids.length + 2);
+    expect(await sql('select from $schema.history where event is not null')).toHaveLength(ids.length + 2);
   });
 
   it('commits half of many waiting steps, so that the database works while it runs the others', async () => {
-    const { ask } = await workers();
+    const { ask } = await warmWorker();
     const body = JSON.stringify(write(1));
     const calls = range(42).map((id) => ({ method: 'POST', path: `/actors/register/${id}`, body }));
     const commit = vi.spyOn(PostgresStore.prototype, 'commit');
@@ -191,7 +202,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('shows actors and their histories to SQL', async () => {
-    const { client, sql } = await workers();
+    const { client, sql } = await warmWorker();
     const { index } = await client.actor('register', 'a/b').send(write({ total: 5 }));
     expect(await sql("select * from $schema.actors where (context -> 'value' ->> 'total')::int > 3")).toEqual(
       [
@@ -217,7 +228,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
 
   it('stores the changes of long states, and shows whole states in histories, streams, SQL and backups', async () => {
     const long = createMachine({ ...(register.config as object), meta: { history: 22 } });
-    const { ask, sql, store, storeSchema } = await workers(1, { long });
+    const { ask, sql, store, storeSchema } = await warmWorker({ long });
     const values = [editText('', { kind: 'replace', at: 0, length: 3000, seed: 1 })];
     for (const edit of fc.sample(textEdit, { seed: 1, numRuns: 60 }))
       values.push(
@@ -262,7 +273,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
 
   it('keeps its tables from growing', async () => {
     const short = register.provide({});
-    const { client, ask, sql, storeSchema } = await workers(1, {
+    const { client, ask, sql, storeSchema } = await warmWorker({
       short: createMachine({ ...(short.config as object), meta: { history: 4 } }),
     });
     for (const value of range(30)) await client.actor('short', 'a').send(write(value));
@@ -284,7 +295,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('deletes the counts of shards that cancel out, but none beside a commit that is under way', async () => {
-    const { sql, store, storeSchema } = await workers();
+    const { sql, store, storeSchema } = await warmWorker();
     const rows =
       "('a', 1, 2), ('a', 2, -2), ('b', 1, 2), ('b', 2, -1), ('b', 3, 0), ('c', 1, 2), ('c', 2, -2)";
     const committer = new pg.Client(store);
@@ -302,7 +313,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('does not apply a numbered request again after its client has declared it answered', async () => {
-    const { ask, sql } = await workers();
+    const { ask, sql } = await warmWorker();
     const send = (number: number) =>
       ask(
         'POST',
@@ -376,7 +387,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('says that keys belong to the Raft store, and has metrics', async () => {
-    const { ask, urls, client } = await workers();
+    const { ask, urls, client } = await warmWorker();
     await expect(client.get('a')).rejects.toMatchObject({
       status: 400,
       message: expect.stringContaining('feature of the Raft store'),
@@ -485,7 +496,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   );
 
   it('reads the exact times of timers from a server that rounds its numbers', async () => {
-    const { client, store, storeSchema } = await workers();
+    const { client, store, storeSchema } = await warmWorker();
     await client.actor('alarm', 'a').send({ type: 'ARM', number: 1, ms: 1e6 + 2 / 3 });
     const { timers = [] } = (await client.actor('alarm', 'a').getSnapshot()) ?? {};
     const database = connected(`${store}?options=-c%20extra_float_digits%3D0`, storeSchema);
@@ -498,7 +509,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('asks the database once for many requests with unknown types', async () => {
-    const { ask } = await workers();
+    const { ask } = await warmWorker();
     const calls = vi.spyOn(Database.prototype, 'rows');
     onTestFinished(() => calls.mockRestore());
     await ask(
@@ -525,7 +536,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
   });
 
   it('leaves no statements behind that wait for a lock', async () => {
-    const { store, storeSchema, sql } = await workers();
+    const { store, storeSchema, sql } = await warmWorker();
     const locker = new pg.Client(store);
     await locker.connect();
     onTestFinished(() => locker.end());
@@ -579,7 +590,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
       return () => running.delete(own);
     });
     const actors = { ...ACTORS, job: createMachine({ invoke: { src } }) };
-    const { client, store, storeSchema } = await workers(1, actors);
+    const { client, store, storeSchema } = await warmWorker(actors);
     const ids = range(40);
     await Promise.all(ids.map((id) => client.actor('job', `${id}`).create()));
     await Promise.all(

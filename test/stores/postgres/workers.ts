@@ -3,12 +3,12 @@ import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
-import { newSchema } from '../../support/postgres.ts';
+import { borrowSchema, newSchema } from '../../support/postgres.ts';
 import { alarm, listener, register } from './machines.ts';
 
 /** Workers in this process, for the tests of the PostgreSQL store. */
 
-export const PATIENT = { timeout: 60_000, interval: 20 };
+export const PATIENT = { timeout: 60_000, interval: 50 };
 export const ACTORS = { register, alarm, listener };
 export const range = (count: number) => Array.from({ length: count }, (_, position) => position);
 export const write = (value: unknown) => ({ type: 'WRITE', value });
@@ -24,6 +24,16 @@ export async function workers(count = 1, actors: NodeOptions['actors'] = ACTORS,
   await expect.poll(shares, PATIENT).toEqual(range(count).map(() => count));
   const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
   return { ...nodes, server, store, storeSchema, sql };
+}
+
+/** Like `workers(1)`, but cheaper: see `borrowSchema`. The test must create nothing that is named after the schema. */
+export async function warmWorker(actors: NodeOptions['actors'] = ACTORS) {
+  const { server, store, storeSchema, giveBack } = await borrowSchema();
+  // These handlers run in reverse order, so the worker stops first.
+  onTestFinished(giveBack);
+  const nodes = await ownNodes(actors, 1, { store, storeSchema });
+  const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
+  return { ...nodes, store: server.url, storeSchema, sql };
 }
 
 /** One more worker, until the end of the test. */
