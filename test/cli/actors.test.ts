@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
@@ -186,7 +187,8 @@ it('does not count or check through a node without machines', async () => {
 });
 
 it.skipIf(spawnSync('openssl', ['version']).status !== 0)('uses a token file and a private CA', async () => {
-  const { directory } = await ownNodes({});
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-tls-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   const files = { ...createAuthority()('n1'), reader: `${'r'.repeat(32)} read\n` };
   const path = (name: keyof typeof files) => join(directory, name);
   for (const [name, text] of Object.entries(files)) writeFileSync(path(name as never), text, { mode: 0o600 });

@@ -132,7 +132,7 @@ function client(url = node.url, options: ConnectOptions = {}) {
   return { cluster, net, cut };
 }
 
-const eventually = <T>(get: () => T) => expect.poll(get, { timeout: 30_000, interval: 5 });
+const eventually = <T>(get: () => T) => expect.poll(get, { timeout: 30_000, interval: 25 });
 
 test('the stock useSelector, waitFor and toPromise work, with one read and one stream', async () => {
   const { window, document } = parseHTML('<html><body></body></html>');

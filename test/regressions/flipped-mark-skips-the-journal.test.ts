@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -51,7 +51,8 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
       const flipped = Buffer.from(bytes);
       flipped[at] = (bytes[at] as number) ^ (1 << (bit & 7));
       const copy = mkdtempSync(join(root, 'copy-'));
-      cpSync(stopped, copy, { recursive: true });
+      // The journals are large, and only read.
+      for (const name of ['journal.0', 'journal.1']) linkSync(join(stopped, name), join(copy, name));
       writeFileSync(join(copy, 'data.mdb'), flipped);
       let inner: LmdbEngine | null = null;
       try {

@@ -1,5 +1,7 @@
+import type { IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
+import { sendPlainly } from '../server/plain-request.ts';
 import { startServer } from '../server/test-server.ts';
 
 /**
@@ -96,11 +98,18 @@ it('readers can neither interrupt a backup nor keep an administrator from taking
   onTestFinished(() => server.close());
   server.node.write('a', 'x'.repeat(16e6));
   const ask = (token: string) =>
-    fetch(`${server.url}/backup`, { headers: { authorization: `Bearer ${token}` } });
-  const answers: Response[] = [];
+    sendPlainly(`${server.url}/backup`, { headers: { authorization: `Bearer ${token}` } });
+  const answers: IncomingMessage[] = [];
   for (const token of [admin, read, read, read, read, read, admin]) answers.push(await ask(token));
-  expect(answers.map(({ status }) => status)).toEqual([200, 200, 200, 200, 200, 429, 200]);
-  for (const answer of answers.filter(({ ok }) => ok))
-    expect((await answer.text()).slice(-80)).toContain('"sha256"');
-  expect((await (await ask(read)).text()).slice(-80)).toContain('"sha256"');
+  expect(answers.map(({ statusCode }) => statusCode)).toEqual([200, 200, 200, 200, 200, 429, 200]);
+  for (const answer of answers.filter(({ statusCode }) => statusCode === 200))
+    expect(await readEnd(answer)).toContain('"sha256"');
+  expect(await readEnd(await ask(read))).toContain('"sha256"');
 });
+
+/** Reads an answer, and keeps its last 80 bytes. */
+async function readEnd(answer: IncomingMessage): Promise<string> {
+  let end = Buffer.alloc(0);
+  for await (const chunk of answer) end = Buffer.concat([end, chunk.subarray(-80)]).subarray(-80);
+  return end.toString();
+}

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -14,6 +15,7 @@ import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { codeOf } from './in-process.ts';
 import { onPostgres, sharedStore } from './own-nodes.ts';
+import { readText, sendPlainly } from './plain-request.ts';
 
 const SECRET = 'the-secret';
 type Context = { owner: string; card: string; since: Map<string, Date> };
@@ -94,23 +96,26 @@ const STREAM = { accept: 'text/event-stream' };
 async function ask(user: string, [method, path, body, headers]: Call, { url } = serving) {
   const init = {
     method,
-    body: JSON.stringify(body) ?? null,
+    body: JSON.stringify(body),
     headers: { authorization: `Bearer ${user}`, ...headers },
   };
-  const answer = await fetch(url + path, init);
-  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
-  const isEndless = /event-stream|jsonl/.test(answer.headers.get('content-type') ?? '');
-  const pause = () =>
-    new Promise<undefined>((resolve) => isEndless && setTimeout(() => resolve(undefined), 100));
+  const answer = await sendPlainly(url + path, init);
+  const isEndless = /event-stream|jsonl/.test(answer.headers['content-type'] ?? '');
+  const text = await (isEndless ? readUntilPause(answer) : readText(answer));
+  return { status: answer.statusCode, text, headers: JSON.stringify(answer.headers) };
+}
+
+async function readUntilPause(answer: IncomingMessage): Promise<string> {
+  const parts = answer.setEncoding('utf8')[Symbol.asyncIterator]();
+  const pause = () => new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), 100));
   let text = '';
-  for (
-    let part = await reader?.read();
-    part?.value !== undefined;
-    part = await Promise.race([reader?.read(), pause()])
-  )
+  let part: IteratorResult<string> | undefined = await parts.next();
+  while (part?.value !== undefined) {
     text += part.value;
-  await reader?.cancel();
-  return { status: answer.status, text, headers: JSON.stringify([...answer.headers]) };
+    part = await Promise.race([parts.next(), pause()]);
+  }
+  answer.destroy();
+  return text;
 }
 
 /** Requests with all rights. */
@@ -403,9 +408,11 @@ it.each(['read', 'snapshot', 'limit'])(
 
 it('does not prepare hundreds of large snapshots for a client that reads none', async () => {
   const card = 'c'.repeat(100_000);
-  await asOperator(['POST', '/actors/account/large', { type: 'SET', owner: '', card }]);
+  await asOperator(['POST', '/actors/account/large', { type: 'SET', owner: '', card: '' }]);
   let shown = 0;
-  hook = () => ({ context: (context) => ({ ...context, count: shown++ }) });
+  // Only the view is large, so the store need not read hundreds of large snapshots.
+  const large = { card, since: new Map([[card, new Date(1)]]) };
+  hook = () => ({ context: (context) => ({ ...context, ...large, count: shown++ }) });
   const body = JSON.stringify({ actors: Array(400).fill({ type: 'account', id: 'large', since: 0 }) });
   const answer = await fetch(`${serving.url}/actors`, { method: 'POST', body });
   await expect.poll(() => shown, { timeout: 30_000 }).toBeGreaterThan(0);

@@ -11,7 +11,7 @@ import { createAuthority } from '../support/certificates.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { makeFolder, startConflictNode } from './conflict-nodes.ts';
 
-const PATIENT = { timeout: 30_000, interval: 20 };
+const PATIENT = { timeout: 30_000, interval: 50 };
 const RAFT = { workload: undefined, mode: undefined } as const;
 
 type Headers = Record<string, string>;
@@ -250,10 +250,10 @@ describe('another kind of cluster', () => {
     await ask(node, 'PUT /kv/k', 'kept');
     await node.stop();
     const readFiles = () =>
-      ['data.mdb', 'journal.0', 'journal.1'].map((name) => readFileSync(join(dataDir, name), 'base64'));
+      ['data.mdb', 'journal.0', 'journal.1'].map((name) => readFileSync(join(dataDir, name)));
     const before = readFiles();
     await expect(startConflictNode({ ...other, dataDir })).rejects.toThrow(text);
-    expect(readFiles().every((file, i) => file === before[i])).toBe(true);
+    expect(readFiles().every((file, i) => file.equals(before[i] as Buffer))).toBe(true);
     const again = await startConflictNode({ ...own, dataDir });
     expect(JSON.stringify((await ask(again, 'GET /kv/k')).body)).toContain('kept');
   });

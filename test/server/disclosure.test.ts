@@ -3,6 +3,7 @@ import { assign, emit, setup } from 'xstate';
 import { connect } from '../../src/client/index.ts';
 import type { Authorize } from '../../src/server/index.ts';
 import { type OwnNodes, onPostgres, ownNodes } from './own-nodes.ts';
+import { readText, sendPlainly } from './plain-request.ts';
 
 /** Which permission data needs, whatever route it takes. Each secret is marked with the permission that reveals it. */
 
@@ -47,14 +48,15 @@ async function receive(
   { method, path, body, headers = {} }: Call,
   last: string,
 ): Promise<string> {
-  const answer = await fetch(url + path, { method, headers, body: JSON.stringify(body) ?? null });
-  const isStream = answer.headers.get('content-type')?.includes('event-stream');
-  let text = JSON.stringify([...answer.headers]);
-  for await (const part of answer.body ?? []) {
-    text += Buffer.from(part);
-    if (isStream && text.includes(last)) break;
-  }
-  return text;
+  const answer = await sendPlainly(url + path, { method, headers, body: JSON.stringify(body) });
+  const isStream = answer.headers['content-type']?.includes('event-stream') === true;
+  return JSON.stringify(answer.headers) + (await readText(answer, (text) => isStream && text.includes(last)));
+}
+
+/** Reads the actor `a` as the guest of `receive`, and returns the cursor of the answer. */
+async function readCursor(url: string): Promise<string | undefined> {
+  const answer = await sendPlainly(`${url}/actors/note/a`, { headers: GUEST });
+  return answer.resume().headers['actorum-cursor']?.toString();
 }
 
 type Operation = { operationId: string; parameters: { name: string }[]; responses: object };
@@ -131,8 +133,12 @@ it('shows each secret only with its permission, on every route of the OpenAPI do
     await set(nodes, id, 'secret-of-read', { reason: 'secret-of-history' });
     const last = refused.includes('read') ? '403' : 'secret-of-read';
     const revealed = new Set<string>();
+    const reads = new Set<string>();
     for (const [method, path, operation] of operations)
       for (const call of buildCalls(method, path, operation, id, indexes)) {
+        // The document has each route of actors twice: for any type, and for `note`.
+        if (method === 'GET' && reads.has(JSON.stringify(call))) continue;
+        reads.add(JSON.stringify(call));
         // The last three actions show all data, or change the cluster.
         const headers = { ...call.headers, 'x-refuse': `${refused} backup trace operate` };
         const secrets = (await receive(url, { ...call, headers }, last)).match(/secret-of-\w+/g) ?? [];
@@ -156,7 +162,7 @@ describe('a client without the permission `history`', () => {
     };
     for (const id of ['a', 'b']) await set(nodes, id, 'draft');
     const seen = await set(nodes, 'a', 'seen');
-    const cursor = (await fetch(`${first}/actors/note/a`, { headers: GUEST })).headers.get('actorum-cursor');
+    const cursor = await readCursor(first);
     for (const text of ['one', 'two', 'three']) for (const id of ['a', 'b']) await set(nodes, id, text);
 
     expect(textsIn(await resume(second, seen)), 'a plain index at another node').toEqual(['three']);
@@ -239,7 +245,7 @@ it('shows nothing of a deleted actor to a new reader, even without a hook', asyn
 it('shows nothing of a deleted actor to a client that resumes with the permission for its successor', async () => {
   const nodes = await ownNodes({ note }, 1, { authorize });
   const [url] = nodes.urls as [string];
-  const cursor = (await fetch(`${url}/actors/note/a`, { headers: GUEST })).headers.get('actorum-cursor');
+  const cursor = await readCursor(url);
   const resume = async (last: string) => {
     const call = { method: 'GET', path: `/actors/note/a?since=${cursor}`, headers: { ...GUEST, ...STREAM } };
     return (await receive(url, call, last)).match(/deleted|stopped|first|second/g);

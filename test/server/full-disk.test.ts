@@ -9,6 +9,7 @@ import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
+import { readText, sendPlainly } from './plain-request.ts';
 
 /** Nodes on a small real file system. These tests are skipped for a user who may not mount one. */
 
@@ -32,8 +33,8 @@ function availableBytes(root: string): number {
 }
 
 async function ask(url: string, method: string, path: string, body?: string) {
-  const response = await fetch(url + path, { method, body: body ?? null, headers: { connection: 'close' } });
-  return { status: response.status, text: await response.text() };
+  const response = await sendPlainly(url + path, { method, body, headers: { connection: 'close' } });
+  return { status: response.statusCode, text: await readText(response) };
 }
 
 /** Writes with 16 clients until each is refused. @returns the paths of the written keys, and one refusal */

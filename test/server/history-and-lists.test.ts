@@ -30,7 +30,10 @@ it('keeps the latest steps up to the limit of the type, in pages and across rest
   const before = Date.now();
   const types = ['plain', 'long', 'none'];
   const actors = types.map((type) => client.actor(type, 'a'));
-  await Promise.all(actors.flatMap((actor) => range(1, 110).map(() => actor.send(ADD))));
+  const body = JSON.stringify(ADD);
+  const five = types.flatMap((type) => Array(5).fill({ method: 'POST', path: `/actors/${type}/a`, body }));
+  for (let steps = 0; steps < 110; steps += 5)
+    expect((await ask('POST', '/batch', five)).body).toMatchObject(five.map(() => ({ status: 200 })));
   await restart({ plain: counterWith(), long: limited(20), none: limited(0) });
   const [plain = [], long = [], none] = await Promise.all(actors.map((actor) => actor.history()));
   expect([countsOf(plain), countsOf(long), none]).toEqual([range(11, 110), range(1, 110), []]);

@@ -9,7 +9,7 @@ import { type Cluster, connect } from '../../src/client/index.ts';
 import { runCommand } from '../support/command.ts';
 import { onPostgres, ownNodes } from './own-nodes.ts';
 
-const PATIENT = { timeout: 60_000, interval: 20 };
+const PATIENT = { timeout: 60_000, interval: 50 };
 
 const bill = createMachine({
   meta: { creation: 'explicit', idempotencyRetention: '3 days' },

@@ -8,6 +8,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { traceRequest } from '../../src/actors/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
+import { SOAK } from '../support/more.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { leaderOf } from './served-cluster.ts';
 
@@ -56,7 +57,8 @@ it('every way to fail is a log line with the type and the id', async () => {
     timeout: { invoke: { id: 'slow', src: fromPromise(never) } },
     result: { invoke: { src: fromPromise(async () => 1), onDone: { actions: fail } } },
     callback: { invoke: { src: fromCallback(fail) } },
-    blocking: { invoke: { src: fromCallback(spin) } },
+    // Each interruption costs a CPU second. The gate has that of the event `deadline`.
+    ...(SOAK && { blocking: { invoke: { src: fromCallback(spin) } } }),
     child: { invoke: { src: createMachine({ after: { 1: { actions: fail } } }) } },
     cleanup: { invoke: { src: fromCallback(() => fail) }, after: { 1: 'idle' } },
   };

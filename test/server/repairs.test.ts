@@ -14,7 +14,7 @@ import { ownNodes } from './own-nodes.ts';
 
 /** Pause, resume, replace, retry and delete, on real nodes. */
 
-const PATIENT = { timeout: 60_000, interval: 10 };
+const PATIENT = { timeout: 60_000, interval: 50 };
 type Call = { src: string; key: string; input: unknown; signal: AbortSignal; resolve(output: unknown): void };
 
 /** A machine whose promises end when the test says so. */

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { order } from '../../examples/order/order.ts';
 import { createLogger } from '../../src/host/log.ts';
@@ -91,6 +91,7 @@ it('runs no more promises at once than maxPromises', async () => {
     http: '127.0.0.1:0',
     actors: { job },
     maxPromises: 2,
+    stopTimeoutMs: 0,
   });
   for (const id of 'abcde') await node.create('job', id);
   expect(calls).toBe(2);
@@ -188,6 +189,8 @@ it('is not ready while its module fails to load again, and then goes on', async 
 
 it('shows no step and no invocation the async context of a request', async () => {
   const tenant = new AsyncLocalStorage<string>();
+  // While it is enabled, each promise of this process costs more.
+  onTestFinished(() => tenant.disable());
   const seen: unknown[] = [];
   const look = () => void seen.push(tenant.getStore());
   const job = createMachine({

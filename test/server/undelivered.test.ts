@@ -6,7 +6,7 @@ import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { runCommand } from '../support/command.ts';
 import { ownNodes } from './own-nodes.ts';
 
-const PATIENT = { timeout: 60_000, interval: 20 };
+const PATIENT = { timeout: 60_000, interval: 100 };
 
 /** PAY credits `count` payments to the account `to`, with an event of the type `as`. */
 const bank = (...credits: string[]) => ({

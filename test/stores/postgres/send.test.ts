@@ -27,6 +27,17 @@ const ACTORS = {
   strict: setup({ schemas } as never).createMachine(config as never) as unknown as AnyStateMachine,
 };
 
+/** Characters of each length in UTF-8. The unit `binary` needs two CPU seconds to build a table of all of them. */
+const character = fc
+  .oneof(
+    fc.integer({ min: 1, max: 0x7f }),
+    fc.integer({ min: 0x80, max: 0x7ff }),
+    fc.integer({ min: 0x800, max: 0xd7ff }),
+    fc.integer({ min: 0xe000, max: 0xffff }),
+    fc.integer({ min: 0x10000, max: 0x10ffff }),
+  )
+  .map((code) => String.fromCodePoint(code));
+
 async function start(count: number) {
   const cluster = await workers(count, ACTORS, { logLevel: 'silent' });
   const { server, storeSchema, sql, client } = cluster;
@@ -126,7 +137,7 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(send('a/b', 'x', {}, '')).rejects.toThrow('idempotency_key must');
     await expect(send('a/b', 'x', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     await expect(query('select from $schema.outbox')).rejects.toMatchObject({ code: '42501' });
-    const names = fc.sample(fc.string({ unit: 'binary' }), 300).map((name) => name.replaceAll('\0', ''));
+    const names = fc.sample(fc.string({ unit: character }), 300);
     const { rows } = await query('select name, $schema.partition_of(name) from unnest($1::text[]) name', [
       names,
     ]);

@@ -6,6 +6,7 @@ import { backupCommand } from '../../../src/cli/backup.ts';
 import { readServeOptions } from '../../../src/cli/serve.ts';
 import { parseUrl } from '../../../src/stores/postgres/url.ts';
 import { createAuthority } from '../../support/certificates.ts';
+import { soakOnly } from '../../support/more.ts';
 import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
 import { DatabaseProxy } from './proxy.ts';
 import { ACTORS, captured, connected, PATIENT, range, worker, workers, write } from './workers.ts';
@@ -263,37 +264,37 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     ]);
   });
 
-  it.each([
-    ['--clean', ''],
-    ['--data-only', 'truncate'],
-    ['--data-only', 'delete from'],
-  ])('is noticed by a new worker after pg_restore %s %s', async (option, emptying) => {
-    const { server, store, storeSchema } = await newSchema();
-    const log = captured();
-    const start = () => worker({ store, storeSchema, logLevel: 'warn' });
-    const warnings = () => log.filter((line) => line.includes('has a copy of its tables')).length;
-    const first = await start();
-    const kept = await first.send('register', 'a', write('kept'));
-    const restore = await server.dump(storeSchema);
-    const lost = await first.send('register', 'a', write('lost'));
-    await first.stop();
-    const tables = await server.sql('select tablename from pg_tables where schemaname = $1', [storeSchema]);
-    const all = (command: string) => tables.map(({ tablename }) => `${command} ${storeSchema}.${tablename}`);
-    // Neither maintenance nor a restart of the workers is a restore.
-    for (const statement of all('vacuum (full, freeze)')) await server.sql(statement);
-    await (await start()).stop();
-    expect(warnings()).toBe(0);
-    if (emptying !== '') await server.sql(all(emptying).join(';'));
-    await restore(option);
-    const next = await start();
-    const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
-    expect([warnings(), later.index > lost.index]).toEqual([1, true]);
-    // The index of a stream does not tell whether its client has seen a lost step.
-    const headers = { accept: 'text/event-stream' };
-    const stream = await fetch(`${next.url}/actors/register/a?since=${kept.index}`, { headers });
-    await stream.body?.cancel();
-    expect(stream.status).toBe(410);
-  });
+  it.each([['--clean', ''], ...soakOnly(['--data-only', 'truncate'], ['--data-only', 'delete from'])])(
+    'is noticed by a new worker after pg_restore %s %s',
+    async (option, emptying) => {
+      const { server, store, storeSchema } = await newSchema();
+      const log = captured();
+      const start = () => worker({ store, storeSchema, logLevel: 'warn' });
+      const warnings = () => log.filter((line) => line.includes('has a copy of its tables')).length;
+      const first = await start();
+      const kept = await first.send('register', 'a', write('kept'));
+      const restore = await server.dump(storeSchema);
+      const lost = await first.send('register', 'a', write('lost'));
+      await first.stop();
+      const tables = await server.sql('select tablename from pg_tables where schemaname = $1', [storeSchema]);
+      const all = (command: string) =>
+        tables.map(({ tablename }) => `${command} ${storeSchema}.${tablename}`);
+      // Neither maintenance nor a restart of the workers is a restore.
+      for (const statement of all('vacuum (full, freeze)')) await server.sql(statement);
+      await (await start()).stop();
+      expect(warnings()).toBe(0);
+      if (emptying !== '') await server.sql(all(emptying).join(';'));
+      await restore(option);
+      const next = await start();
+      const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
+      expect([warnings(), later.index > lost.index]).toEqual([1, true]);
+      // The index of a stream does not tell whether its client has seen a lost step.
+      const headers = { accept: 'text/event-stream' };
+      const stream = await fetch(`${next.url}/actors/register/a?since=${kept.index}`, { headers });
+      await stream.body?.cancel();
+      expect(stream.status).toBe(410);
+    },
+  );
 
   it('is noticed by a running worker that has no commit of its own, when a dump is restored', async () => {
     const { server, store, storeSchema } = await newSchema();
