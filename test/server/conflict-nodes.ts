@@ -1,12 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
+import { makeFastFolder } from '../support/fast-folder.ts';
 
 /** A folder that is removed after the test. */
 export function makeFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'actorum-conflict-'));
+  const folder = makeFastFolder('actorum-conflict-');
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }

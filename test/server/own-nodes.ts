@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
+import { makeFastFolder } from '../support/fast-folder.ts';
 import { SOAK } from '../support/more.ts';
 import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
@@ -48,7 +48,7 @@ export async function ownNodes(
   count = 1,
   more: NodeOptions = {},
 ): Promise<OwnNodes> {
-  const directory = mkdtempSync(join(tmpdir(), 'actorum-own-'));
+  const directory = makeFastFolder('actorum-own-');
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
   const ids = Array.from({ length: count }, (_, position) => `n${position}`);
   const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position] as string]));

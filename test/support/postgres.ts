@@ -5,21 +5,19 @@ import {
   chownSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
-  statfsSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import type { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { basename, delimiter, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import { makeFastFolder } from './fast-folder.ts';
 import { freePorts } from './served-cluster.ts';
 
 /** Real PostgreSQL servers and PgBouncer, in temporary folders. Each ends with the process that has started it. */
@@ -48,16 +46,8 @@ const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
 const execute = promisify(execFile);
 const run = (program: string, ...args: string[]) => execute(join(BIN, program), args, { ...USER, cwd: '/' });
 
-/** A file system in memory, if there is a large one. A server creates and syncs thousands of files. */
-function chooseRoot(): string {
-  const memory = '/dev/shm';
-  if (!existsSync(memory)) return tmpdir();
-  const { bavail, bsize } = statfsSync(memory);
-  return bavail * bsize > 4 * 1024 ** 3 ? memory : tmpdir();
-}
-
 function newFolder(): string {
-  const folder = mkdtempSync(join(chooseRoot(), 'actorum-pg-'));
+  const folder = makeFastFolder('actorum-pg-');
   if (USER.uid !== undefined) chownSync(folder, USER.uid, USER.gid);
   return folder;
 }
