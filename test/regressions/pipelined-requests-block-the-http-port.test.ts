@@ -46,13 +46,13 @@ it('a node closes the connection with the oldest unread answer, and keeps servin
   const server = await startServer({ limits: { unreadBytes: 2.5 * value.length } });
   onTestFinished(() => server.close());
   server.node.write('a', value);
-  const ask = () => fetch(`${server.url}/kv/a`);
+  const ask = () => sendPlainly(`${server.url}/kv/a`);
   const [oldest, ...later] = [await ask(), await ask(), await ask()];
-  for (const answer of later) expect((await answer.text()).length).toBeGreaterThan(value.length);
-  await expect(oldest.text().then(({ length }) => length)).rejects.toThrow();
+  for (const answer of later) expect(await countBytes(answer)).toBeGreaterThan(value.length);
+  await expect(countBytes(oldest)).rejects.toThrow();
   // The room is free again.
   for (const answer of [await ask(), await ask()])
-    expect((await answer.text()).length).toBeGreaterThan(value.length);
+    expect(await countBytes(answer)).toBeGreaterThan(value.length);
 });
 
 // Streams bypassed both limits: three connections with 900 of them took a gigabyte.
@@ -106,6 +106,12 @@ it('readers can neither interrupt a backup nor keep an administrator from taking
     expect(await readEnd(answer)).toContain('"sha256"');
   expect(await readEnd(await ask(read))).toContain('"sha256"');
 });
+
+async function countBytes(answer: IncomingMessage): Promise<number> {
+  let bytes = 0;
+  for await (const chunk of answer) bytes += chunk.length;
+  return bytes;
+}
 
 /** Reads an answer, and keeps its last 80 bytes. */
 async function readEnd(answer: IncomingMessage): Promise<string> {

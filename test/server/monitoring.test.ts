@@ -8,7 +8,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { traceRequest } from '../../src/actors/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
-import { SOAK } from '../support/more.ts';
+import { soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { leaderOf } from './served-cluster.ts';
 
@@ -57,12 +57,13 @@ it('every way to fail is a log line with the type and the id', async () => {
     timeout: { invoke: { id: 'slow', src: fromPromise(never) } },
     result: { invoke: { src: fromPromise(async () => 1), onDone: { actions: fail } } },
     callback: { invoke: { src: fromCallback(fail) } },
-    // Each interruption costs a CPU second. The gate has that of the event `deadline`.
-    ...(SOAK && { blocking: { invoke: { src: fromCallback(spin) } } }),
+    blocking: { invoke: { src: fromCallback(spin) } },
     child: { invoke: { src: createMachine({ after: { 1: { actions: fail } } }) } },
     cleanup: { invoke: { src: fromCallback(() => fail) }, after: { 1: 'idle' } },
   };
   const names = Object.keys(states);
+  // Each interruption costs a CPU second. The gate has that of `blocking`.
+  const events = ['event', ...soakOnly('deadline')];
   const on = {
     ...Object.fromEntries(names.map((name) => [name, name])),
     event: { actions: fail },
@@ -80,11 +81,8 @@ it('every way to fail is a log line with the type and the id', async () => {
 
   const node = await start({ job }, options);
   for (const id of ['message', 'unreadable']) await node.create('job', id);
-  for (const type of [...names, 'event', 'deadline', 'tell'])
-    await node.send('job', type, { type }).catch(() => {});
-  await expect
-    .poll(() => logged().sort(), PATIENCE)
-    .toEqual([...names, 'event', 'deadline', 'message'].sort());
+  for (const type of [...names, ...events, 'tell']) await node.send('job', type, { type }).catch(() => {});
+  await expect.poll(() => logged().sort(), PATIENCE).toEqual([...names, ...events, 'message'].sort());
   await stopAll();
   const changed = await start({ job: createMachine({ initial: 'other', states: { other: {} } }) }, options);
   for (let reads = 0; reads < 2; reads += 1) await textOf(changed, '/actors/job/unreadable');
