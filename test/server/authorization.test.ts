@@ -93,16 +93,24 @@ type Call = readonly [method: string, path: string, body?: unknown, headers?: Re
 const STREAM = { accept: 'text/event-stream' };
 
 /** One request. The text of a stream is all that has arrived until it pauses. */
-async function ask(user: string, [method, path, body, headers]: Call, { url } = serving) {
-  const init = {
-    method,
-    body: JSON.stringify(body),
-    headers: { authorization: `Bearer ${user}`, ...headers },
-  };
-  const answer = await sendPlainly(url + path, init);
+async function ask(user: string, call: Call, node = serving) {
+  const answer = await sendAs(user, call, node);
   const isEndless = /event-stream|jsonl/.test(answer.headers['content-type'] ?? '');
   const text = await (isEndless ? readUntilPause(answer) : readText(answer));
   return { status: answer.statusCode, text, headers: JSON.stringify(answer.headers) };
+}
+
+/** One request. Its text is read to the end, or until it contains a word. */
+async function askUntil(word: string, user: string, call: Call): Promise<string> {
+  return readText(await sendAs(user, call, serving), (text) => text.includes(word));
+}
+
+function sendAs(user: string, [method, path, body, headers]: Call, { url }: Serving) {
+  return sendPlainly(url + path, {
+    method,
+    body: JSON.stringify(body),
+    headers: { authorization: `Bearer ${user}`, ...headers },
+  });
 }
 
 async function readUntilPause(answer: IncomingMessage): Promise<string> {
@@ -222,7 +230,7 @@ describe.each([
     expect(await stateOf()).toEqual(before);
     // The same requests do reach the actor for its owner.
     for (const route of ['GET /actors/:type/*', 'POST /actors', 'POST /batch'])
-      expect((await ask('alice', attacks[route]?.[0] as Call)).text, route).toContain(SECRET);
+      expect(await askUntil(SECRET, 'alice', attacks[route]?.[0] as Call), route).toContain(SECRET);
   });
 });
 

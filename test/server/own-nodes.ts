@@ -14,7 +14,7 @@ export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().
 
 /** The store of a single node that a whole file shares. A busy machine must not interrupt its steps. */
 export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'actors'>> {
-  if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000 };
+  if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000, stepTimeoutMs: 5000 };
   const { store, storeSchema } = await newSchema();
   return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
 }
@@ -53,17 +53,18 @@ export async function ownNodes(
   const ids = Array.from({ length: count }, (_, position) => `n${position}`);
   const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position] as string]));
   const { store, storeSchema, giveBack } = await chooseDatabase(more);
-  // A busy machine must not interrupt a step.
   const storeOf = (position: number) =>
     store === undefined
       ? { dataDir: join(directory, `n${position}`), cluster, ...(count === 1 && { electionTimeoutMs: 8000 }) }
-      : { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
+      : { store, storeSchema, leaseMs: 20_000 };
   const start = (position: number, code: NodeOptions['actors']) =>
     startNode({
       id: ids[position],
       http: addresses[position],
       logLevel: 'error',
       stopTimeoutMs: 0,
+      // A busy machine must not interrupt a step.
+      stepTimeoutMs: 5000,
       actors: code,
       ...storeOf(position),
       ...more,

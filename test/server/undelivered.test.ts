@@ -40,7 +40,9 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
   const { ask, restart, urls, directory } = await ownNodes(AFTER, 1, SILENT);
   await ask('PUT', '/actors/account/shop', {});
   await ask('POST', '/actors/account/shop/pause', {});
-  await ask('POST', '/actors/account/buyer', pay('shop', 'REFUND', COUNT));
+  expect(await ask('POST', '/actors/account/buyer', pay('shop', 'REFUND', COUNT))).toMatchObject({
+    status: 200,
+  });
   await ask('POST', '/actors/account/buyer', pay('shop', 'CREDIT', 1, -1));
   await restart(BEFORE);
   await ask('POST', '/actors/account/shop/resume', {});

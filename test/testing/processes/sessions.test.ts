@@ -15,10 +15,27 @@ function tested(fault: string | null, args: readonly string[] = []): Promise<Ran
 
 const sessionsOf = ({ results }: Ran) => results.sessions as SessionsResult;
 
+const readsOf = ({ history }: Ran) =>
+  operations(history).filter(({ f, outcome }) => f === 'ryw_read' && outcome === 'ok');
+
+/** The number of sessions that have read from more than one node. */
+function countMovedSessions(run: Ran): number {
+  const nodesOf = new Map<string, Set<string>>();
+  for (const { invocation } of readsOf(run)) {
+    const session = invocation.session ?? '';
+    nodesOf.set(session, (nodesOf.get(session) ?? new Set()).add(invocation.node ?? ''));
+  }
+  return [...nodesOf.values()].filter(({ size }) => size > 1).length;
+}
+
 describe.concurrent('sessions', () => {
   test('that are kept are told so, each guarantee with how much was checked', async () => {
-    const run = await tested(null, ['--time-limit', '1.5']);
-    const { code, text, history } = run;
+    // On a busy machine, the sessions need more time to move.
+    const run = await caught(
+      (seconds) => tested(null, ['--time-limit', String(Math.max(seconds, 1.5))]),
+      (latest) => latest.code !== 0 || countMovedSessions(latest) > 1,
+    );
+    const { code, text } = run;
     expect(code).toBe(0);
     expect(sessionsOf(run).verdict).toBe('ok');
     for (const guarantee of GUARANTEES) {
@@ -28,15 +45,11 @@ describe.concurrent('sessions', () => {
     expect(text).toMatch(/^SESSIONS KEPT: every guarantee that could be checked held in \d+ sessions/m);
     expect(text).toMatch(/^LINEARIZABLE: /m);
     expect(text).toMatch(/ryw_reads +\d.* served by the node that was asked/);
-    const reads = operations(history).filter(({ f, outcome }) => f === 'ryw_read' && outcome === 'ok');
-    const nodesOf = new Map<string, Set<string>>();
-    for (const { invocation, completion } of reads) {
-      const session = invocation.session ?? '';
-      nodesOf.set(session, (nodesOf.get(session) ?? new Set()).add(invocation.node ?? ''));
+    const reads = readsOf(run);
+    for (const { invocation, completion } of reads)
       expect(completion?.shownIndex).toBeGreaterThanOrEqual(invocation.token ?? 0);
-    }
     // Some sessions move to other nodes, and take their token along.
-    expect([...nodesOf.values()].filter(({ size }) => size > 1).length).toBeGreaterThan(1);
+    expect(countMovedSessions(run)).toBeGreaterThan(1);
     expect(reads.some(({ invocation }) => (invocation.token ?? 0) > 5)).toBe(true);
   });
 
