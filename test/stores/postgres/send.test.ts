@@ -3,6 +3,7 @@ import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, setup } from 'xstate';
 import { partitionOf } from '../../../src/stores/postgres/rows.ts';
+import { codePoint } from '../../support/code-point.ts';
 import { hasPostgres } from '../../support/postgres.ts';
 import { PATIENT, range, workers } from './workers.ts';
 
@@ -26,17 +27,6 @@ const ACTORS = {
   'a/b': createMachine(config as never),
   strict: setup({ schemas } as never).createMachine(config as never) as unknown as AnyStateMachine,
 };
-
-/** Characters of each length in UTF-8. The unit `binary` needs two CPU seconds to build a table of all of them. */
-const character = fc
-  .oneof(
-    fc.integer({ min: 1, max: 0x7f }),
-    fc.integer({ min: 0x80, max: 0x7ff }),
-    fc.integer({ min: 0x800, max: 0xd7ff }),
-    fc.integer({ min: 0xe000, max: 0xffff }),
-    fc.integer({ min: 0x10000, max: 0x10ffff }),
-  )
-  .map((code) => String.fromCodePoint(code));
 
 async function start(count: number) {
   const cluster = await workers(count, ACTORS, { logLevel: 'silent' });
@@ -137,7 +127,9 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(send('a/b', 'x', {}, '')).rejects.toThrow('idempotency_key must');
     await expect(send('a/b', 'x', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     await expect(query('select from $schema.outbox')).rejects.toMatchObject({ code: '42501' });
-    const names = fc.sample(fc.string({ unit: character }), 300);
+    const names = [...fc.sample(fc.string({ unit: codePoint }), 300), 'a', 'é', '€'].map((name) =>
+      name.replaceAll('\0', ''),
+    );
     const { rows } = await query('select name, $schema.partition_of(name) from unnest($1::text[]) name', [
       names,
     ]);
