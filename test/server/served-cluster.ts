@@ -100,7 +100,7 @@ export class ServedCluster {
       if (child.exitCode !== null) throw new Error(`${id} has exited with ${child.exitCode}:\n${output}`);
       const answer = await fetch(`${this.url(id)}/ready`).catch(() => null);
       if (answer?.status === 200) return;
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
 

@@ -69,7 +69,7 @@ export class ServedCluster {
     this.#processes.set(name, child);
     while (!(await this.isReady(name))) {
       if (child.exitCode !== null) throw new Error(`${name} has ended:\n${this.logOf(name)}`);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
 
