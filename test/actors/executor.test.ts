@@ -17,9 +17,9 @@ import { MemoryOwner, tickingClock } from './memory-owner.ts';
 
 const event = (type: string) => ({ type: 'send', event: JSON.stringify({ type }) });
 
-/** An owner of actors whose steps take `clock.stepMs`, and whose calls end when the test says so. */
 const FLOOD_EVENTS = SOAK ? 3000 : 1000;
 
+/** An owner of actors whose steps take `clock.stepMs`, and whose calls end when the test says so. */
 function shop() {
   const calls: { readonly key: string; end(): void }[] = [];
   const steps: string[] = [];

@@ -8,7 +8,6 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { traceRequest } from '../../src/actors/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
-import { soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { leaderOf } from './served-cluster.ts';
 
@@ -62,8 +61,6 @@ it('every way to fail is a log line with the type and the id', async () => {
     cleanup: { invoke: { src: fromCallback(() => fail) }, after: { 1: 'idle' } },
   };
   const names = Object.keys(states);
-  // Each interruption costs a CPU second. The gate has that of `blocking`.
-  const events = ['event', ...soakOnly('deadline')];
   const on = {
     ...Object.fromEntries(names.map((name) => [name, name])),
     event: { actions: fail },
@@ -81,8 +78,11 @@ it('every way to fail is a log line with the type and the id', async () => {
 
   const node = await start({ job }, options);
   for (const id of ['message', 'unreadable']) await node.create('job', id);
-  for (const type of [...names, ...events, 'tell']) await node.send('job', type, { type }).catch(() => {});
-  await expect.poll(() => logged().sort(), PATIENCE).toEqual([...names, ...events, 'message'].sort());
+  for (const type of [...names, 'event', 'deadline', 'tell'])
+    await node.send('job', type, { type }).catch(() => {});
+  await expect
+    .poll(() => logged().sort(), PATIENCE)
+    .toEqual([...names, 'event', 'deadline', 'message'].sort());
   await stopAll();
   const changed = await start({ job: createMachine({ initial: 'other', states: { other: {} } }) }, options);
   for (let reads = 0; reads < 2; reads += 1) await textOf(changed, '/actors/job/unreadable');
