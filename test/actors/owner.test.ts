@@ -498,9 +498,8 @@ describe('timers', () => {
     expect((await owner.send('t/a', { type: 'RENEW' })).text).toBe('t a is free: it takes no events');
   });
 
-  it('all fire when thousands are due at once', async () => {
+  it('all fire when more than a batch are due at once', async () => {
     const owner = new MemoryOwner([lease]);
-    // More than fit into one batch.
     const actors = SOAK ? 2500 : 1100;
     for (let id = 0; id < actors; id += 1) owner.begin(`t/${id}`, { type: 'create' });
     await owner.settle();

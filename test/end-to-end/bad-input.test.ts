@@ -236,7 +236,7 @@ describe('after bad input, the node still serves', () => {
     await node.reply(50);
     for (const [field, body] of BAD_FIELDS) {
       // The requests have the same numbers, so the earlier replies are discarded.
-      node.output.length = 0;
+      node.clearOutput();
       node.sendLines(`{"src":"c1","dest":"n1","body":${body}}`);
       expect((await node.reply(JSON.parse(body).msg_id)).body, body.slice(0, 100)).toMatchObject({
         type: 'error',

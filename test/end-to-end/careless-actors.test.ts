@@ -18,7 +18,7 @@ let nodes: ServedCluster;
 
 /** Keeps the nodes of the test before, if they are as many. */
 async function start(...ids: string[]) {
-  if (nodes?.urls.length !== ids.length) {
+  if (nodes?.urls.length !== ids.length || nodes.hasEnded('n1')) {
     await nodes?.end();
     nodes = await ServedCluster.start(ids, ...ACTORS);
   }

@@ -12,6 +12,9 @@ export class PipedCluster {
   readonly sent = new Set<string>();
   #nextMsgId = 1;
 
+  /** Set this before a start, if the test is about the start or the end of a process. */
+  needsProcesses = false;
+
   /**
    * @param names the nodes that `init` lists, besides the node itself
    * @param argsOf arguments for one node only
@@ -31,7 +34,7 @@ export class PipedCluster {
    */
   async start(name: string, wrapper: readonly string[] = []): Promise<void> {
     const args = this.#argsOf(name);
-    const needsProcess = wrapper.length > 0 || args.includes('--data-dir');
+    const needsProcess = this.needsProcesses || wrapper.length > 0 || args.includes('--data-dir');
     const node = needsProcess ? new NodeProcess(args, wrapper) : startPipedNode(args);
     this.#nodes.set(name, node);
     node.onLine((line) => {

@@ -48,7 +48,8 @@ export class DurableCluster {
    */
   start(name: string, wrapper: readonly string[] = [], args: readonly string[] = []): Promise<Reply> {
     const all = [...this.#args, ...args, '--data-dir', this.directory(name)];
-    const node = this.#needsProcesses ? new NodeProcess(all, wrapper) : startPipedNode(all);
+    const node =
+      this.#needsProcesses || wrapper.length > 0 ? new NodeProcess(all, wrapper) : startPipedNode(all);
     this.#nodes.set(name, node);
     node.onLine((line) => this.#carry(name, line));
     return this.ask(name, { type: 'init', node_id: name, node_ids: this.names }, 'c0');

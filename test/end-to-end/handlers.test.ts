@@ -16,8 +16,9 @@ type Exchange = readonly [request: object, reply: object];
 
 /** Starts a node, compares each reply with all of its fields, and kills the node. */
 async function talk(args: readonly string[], ...exchanges: readonly Exchange[]): Promise<PipedNode> {
-  // A directory must survive a real kill -9.
-  const node = args.includes('--data-dir') ? new NodeProcess(args) : startPipedNode(args);
+  // A directory must survive a real kill -9. Starts with the same seed must share no module state.
+  const needsProcess = args.includes('--data-dir') || args.includes('--seed');
+  const node = needsProcess ? new NodeProcess(args) : startPipedNode(args);
   try {
     node.init();
     for (const [i, [request, reply]] of exchanges.entries()) {

@@ -7,8 +7,17 @@ let cluster: PipedCluster;
 
 afterEach(() => cluster.killAll());
 
+const ARGS = ['--workload', 'lww-kv', '--gossip-interval-ms', '50'];
+
 async function start(names: readonly string[], ...args: readonly string[]): Promise<PipedCluster> {
-  cluster = new PipedCluster(names, ['--workload', 'lww-kv', '--gossip-interval-ms', '50', ...args]);
+  cluster = new PipedCluster(names, [...ARGS, ...args]);
+  await cluster.startAll();
+  return cluster;
+}
+
+async function startProcesses(names: readonly string[], ...args: readonly string[]): Promise<PipedCluster> {
+  cluster = new PipedCluster(names, [...ARGS, ...args]);
+  cluster.needsProcesses = true;
   await cluster.startAll();
   return cluster;
 }
@@ -43,7 +52,7 @@ it('writes of one client on both sides of a partition have different events, and
 });
 
 it('a killed node restarts empty, gets all data from its peer, and uses no event twice', async () => {
-  const { ask, until } = bound(await start(['n1', 'n2'], '--mode', 'vv'));
+  const { ask, until } = bound(await startProcesses(['n1', 'n2'], '--mode', 'vv'));
   const first = await ask('c1', 'n1', write('before'));
   await until('c1', 'n2', read(), (body) => valuesOf(body).length === 1);
   await cluster.kill('n1');
@@ -111,7 +120,7 @@ it.runIf(SOAK)('a deletion reaches all nodes, and does not delete a concurrent w
 });
 
 it('a node answers all requests and exits when its input ends, also without its peers', async () => {
-  const { ask } = bound(await start(['n1', 'n2']));
+  const { ask } = bound(await startProcesses(['n1', 'n2']));
   await cluster.kill('n2');
   await ask('c1', 'n1', write('alone'));
   expect(await cluster.end('n1')).toBe(0);

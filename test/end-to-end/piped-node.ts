@@ -13,6 +13,7 @@ export abstract class PipedNode {
   readonly output: string[] = [];
   /** All of stderr so far. */
   log = '';
+  private readonly parsed: Message[] = [];
   private readonly listeners: ((line: string) => void)[] = [];
   private waiters: (() => void)[] = [];
   private readonly closed: Promise<number | null>;
@@ -63,18 +64,22 @@ export abstract class PipedNode {
     this.send({ type: 'init', msg_id: 1, node_id: 'n1', node_ids: nodeIds });
   }
 
+  clearOutput(): void {
+    this.output.length = 0;
+    this.parsed.length = 0;
+  }
+
+  /** Every line of stdout so far, parsed. It throws if one is no JSON. */
   messages(): Message[] {
-    return this.output.map((line) => JSON.parse(line) as Message);
+    for (const line of this.output.slice(this.parsed.length)) this.parsed.push(JSON.parse(line) as Message);
+    return [...this.parsed];
   }
 
   /** Waits for the reply to a request. */
   async reply(msgId: number | string, limitMs = 60_000): Promise<Message> {
     const deadline = Date.now() + limitMs;
     for (;;) {
-      const found = this.output
-        .filter((line) => line.includes(`"in_reply_to":${JSON.stringify(msgId)}`))
-        .map((line) => JSON.parse(line) as Message)
-        .find((message) => message.body.in_reply_to === msgId);
+      const found = this.messages().find((message) => message.body.in_reply_to === msgId);
       if (found !== undefined) return found;
       const leftMs = deadline - Date.now();
       if (leftMs <= 0 || this.hasEnded) {

@@ -1,5 +1,8 @@
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createConnection, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
@@ -7,7 +10,6 @@ import { type Cluster, connect, type RequestFailed } from '../../src/client/inde
 import type { HistoryEvent } from '../../src/testing/histories/history.ts';
 import { checkSurvival } from '../../src/testing/histories/survival.ts';
 import { Prng } from '../../src/util/prng.ts';
-import { makeFolder } from '../server/conflict-nodes.ts';
 import { MORE, SOAK } from '../support/more.ts';
 import { freePorts, ServedCluster } from '../support/served-cluster.ts';
 
@@ -112,7 +114,9 @@ async function readOne(client: Cluster, key: string) {
 async function run(mode: Mode) {
   const prng = new Prng(SEED);
   const network = await startNetwork();
-  const cluster = await ServedCluster.start(makeFolder(), NODES, (node) => [
+  const folder = mkdtempSync(join(tmpdir(), 'actorum-conflict-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const cluster = await ServedCluster.start(folder, NODES, (node) => [
     ...['--workload', 'lww-kv', '--mode', mode, '--clock-offset-ms', `${CLOCK_OFFSETS_MS[node]}`],
     ...network.args(node),
   ]);

@@ -249,10 +249,11 @@ export async function borrowSchema(): Promise<{
   return { server, store: warmPool, storeSchema, giveBack: () => void returnedSchemas.push(storeSchema) };
 }
 
-/** Gives the tables the rows of a new schema. @returns false if a statement of a stopped worker still uses them */
+/** Gives the tables the rows of a new schema. @returns false if there are none, or a stopped worker still uses them */
 async function empty(server: PostgresServer, schema: string): Promise<boolean> {
   const rows = await server.sql('select tablename from pg_tables where schemaname = $1', [schema]);
   const tables = rows.map(({ tablename }) => tablename);
+  if (tables.length === 0) return false;
   const emptied = tables.filter((table) => table !== 'store' && table !== 'marker');
   try {
     await server.sql(`set local search_path = ${schema};

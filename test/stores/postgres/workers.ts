@@ -3,6 +3,7 @@ import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
+import { SOAK } from '../../support/more.ts';
 import { borrowSchema, newSchema } from '../../support/postgres.ts';
 import { alarm, listener, register } from './machines.ts';
 
@@ -26,8 +27,9 @@ export async function workers(count = 1, actors: NodeOptions['actors'] = ACTORS,
   return { ...nodes, server, store, storeSchema, sql };
 }
 
-/** Like `workers(1)`, but cheaper: see `borrowSchema`. The test must create nothing that is named after the schema. */
+/** Like `workers(1)`, but cheaper in the gate: see `borrowSchema`. The test must create nothing that is named after the schema. */
 export async function warmWorker(actors: NodeOptions['actors'] = ACTORS) {
+  if (SOAK) return workers(1, actors);
   const { server, store, storeSchema, giveBack } = await borrowSchema();
   // These handlers run in reverse order, so the worker stops first.
   onTestFinished(giveBack);

@@ -80,7 +80,6 @@ it.each(Object.entries({ order, seats }))(
     }
     let hasMetLaterVersion = false;
     let hasEdited = false;
-    // Only some seeds ask a leader for an actor after its rollback.
     for (const seed of SOAK ? seeds(3) : DEPLOY_SEEDS) {
       const { failure, history } = simulateActors(model, seed, options);
       expect(failure, `seed ${seed}`).toBeNull();

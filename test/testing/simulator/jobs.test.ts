@@ -102,7 +102,7 @@ describe('actorum sim --jobs', () => {
     const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const { code, printed } = await run(
-      [...FAILING, ...['--test-count', SOAK ? '6' : '3', '--jobs', '2', '--trace', trace, '--report', page]],
+      [...FAILING, ...['--test-count', SOAK ? '6' : '4', '--jobs', '2', '--trace', trace, '--report', page]],
       SOAK ? built : answering(replyTo),
     );
     expect(code).toBe(1);
