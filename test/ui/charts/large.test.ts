@@ -5,7 +5,6 @@ import { modelOf, withInner } from '../../../src/runtime/introspection/model.ts'
 import { compactOf } from '../../../src/ui/charts/draw/compact.ts';
 import { drawChart } from '../../../src/ui/charts/draw/index.ts';
 import { withFittedSpans } from '../../../src/ui/charts/draw/svg.ts';
-import { SOAK } from '../../support/more.ts';
 import { insurance } from './insurance.ts';
 
 const names = Array.from({ length: 60 }, (_, position) => `s${position}`);
@@ -51,16 +50,14 @@ it('repeats a transition that leaves a state as an arrow between the outer state
   expect(a?.transitions.map(({ label, targets }) => `${label} ${targets}`)).toEqual(['IN b', 'OUT b']);
 });
 
-it.each(SOAK ? [insurance, sequence] : [insurance])(
-  'a large drawing has about the shape of a screen: %#',
-  async (machine) => {
-    const [, width = 0, height = 0] = (
-      /width="([\d.]+)" height="([\d.]+)"/.exec(await drawChart(machine)) ?? []
-    ).map(Number);
-    expect(Math.max(width / height, height / width)).toBeLessThan(2.5);
-    expect(width * height).toBeLessThan(6_000_000);
-  },
-);
+// The library breaks an arrow of `sequence` at the first ratio. That chart was once drawn as one column.
+it.each([insurance, sequence])('a large drawing has about the shape of a screen: %#', async (machine) => {
+  const [, width = 0, height = 0] = (
+    /width="([\d.]+)" height="([\d.]+)"/.exec(await drawChart(machine)) ?? []
+  ).map(Number);
+  expect(Math.max(width / height, height / width)).toBeLessThan(2.5);
+  expect(width * height).toBeLessThan(6_000_000);
+});
 
 it('a line of a PNG has its planned width in a much wider font', async () => {
   const svg = await drawChart(

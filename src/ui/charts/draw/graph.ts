@@ -26,8 +26,8 @@ export type Part = {
   leastWidth(state: StateModel): number;
   /** The greatest width for regions that are placed in rows. */
   readonly rowWidth: number;
-  /** Whether a long sequence of states may continue in further rows. */
-  readonly wraps: boolean;
+  /** The ratio of width to height for a long sequence of states that continues in further rows. Null for one row. */
+  readonly wrapRatio: number | null;
 };
 
 const DOT: Size = { width: 12, height: 12 };
@@ -76,7 +76,7 @@ const IN_ROWS: LayoutOptions = {
 const RIGID: LayoutOptions = { 'elk.layered.nodePlacement.networkSimplex.nodeFlexibility': 'NONE' };
 
 /** Cuts a long sequence of layers into rows. */
-const WRAPPED: LayoutOptions = { 'elk.layered.wrapping.strategy': 'MULTI_EDGE', 'elk.aspectRatio': '1.5' };
+const WRAPPED: LayoutOptions = { 'elk.layered.wrapping.strategy': 'MULTI_EDGE' };
 
 const ON_THE_LINE: LayoutOptions = { 'elk.edgeLabels.inline': 'true' };
 
@@ -120,7 +120,7 @@ export function graphOf(part: Part, direction: Direction): ElkNode {
       children: [...marks, ...state.children.map(nodeOf)],
       layoutOptions: {
         ...(isInRows ? rows : SPACING),
-        ...(part.wraps && WRAPPED),
+        ...(part.wrapRatio !== null && { ...WRAPPED, 'elk.aspectRatio': String(part.wrapRatio) }),
         ...layoutOptions,
         ...(isOverview && state.path === '' ? {} : frameOptions(state, text)),
       },

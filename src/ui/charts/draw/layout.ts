@@ -79,6 +79,9 @@ function widestOf(chart: ChartModel, top: StateModel): number {
 /** The ratio of width to height that a large chart should have. */
 const SCREEN_RATIO = 1.5;
 
+/** The ratios for a wrapped sequence. If one breaks an arrow, the next one cuts the rows elsewhere: see `isConnected`. */
+const WRAP_RATIOS = [SCREEN_RATIO, 1.9, 1.1, 2.4, 0.8];
+
 /** For each alternative of a plan: the square of the width for boxes in rows, as a multiple of their area. */
 const ROW_SHAPES = [1.6, 2.4, 3.6];
 
@@ -118,6 +121,7 @@ async function layoutInOneWay(
   top: StateModel,
   done: ReadonlyMap<string, Scene>,
   way: number,
+  wrapRatios: readonly number[] = WRAP_RATIOS,
 ): Promise<Scene> {
   const [direction, room] = planOf(chart).ways[way] as Plan['ways'][number];
   const write = writer(chart);
@@ -129,6 +133,7 @@ async function layoutInOneWay(
     isLarge(chart) ? Math.sqrt((ROW_SHAPES[way] as number) * area) : 0,
   );
   const wraps = isLarge(chart) && direction === 'RIGHT' && isLong(top);
+  const wrapRatio = wraps ? (wrapRatios[0] ?? null) : null;
   const contentsWith = (widths: ReadonlyMap<string, number>) =>
     new Map(
       withInner(top).map((state) => {
@@ -141,7 +146,7 @@ async function layoutInOneWay(
     const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
     const graph = await elk.layout(
       graphOf(
-        { isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth, wraps },
+        { isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth, wrapRatio },
         direction,
       ),
     );
@@ -155,7 +160,9 @@ async function layoutInOneWay(
     const before = contents.get(id);
     return width === before?.width && height === before.height;
   });
-  return isSettled ? first : run(wider, widths);
+  const scene = isSettled ? first : await run(wider, widths);
+  if (wrapRatio === null || isConnected(scene)) return scene;
+  return layoutInOneWay(elk, chart, top, done, way, wrapRatios.slice(1));
 }
 
 /** Whether each arrow reaches its target. The library loses a part of an arrow that it wraps more than once. */
