@@ -244,6 +244,7 @@ describe('the package, installed into an empty project,', () => {
         logLevel: 'silent',
       } as const;
       buildSync({ ...options, entryPoints: [join(folder, 'server.js')] });
+      rmSync(join(folder, 'actorum-data'), { recursive: true, force: true });
       return run('node', outfile);
     };
     for (const format of ['esm', ...soakOnly('cjs' as const)] as const) {

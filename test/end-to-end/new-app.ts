@@ -171,7 +171,7 @@ export async function loseNothing(app: string, browser: Browser, store: 'raft' |
   expect(await itemsOf(ann)).toEqual(all);
 
   await operator.getByRole('link', { name: 'Cluster' }).click();
-  await operator.getByText(store === 'raft' ? /leads term \d+\.$/ : '3 workers share').waitFor();
+  await operator.getByText(store === 'raft' ? /leads term \d+\.$/ : '3 workers on PostgreSQL').waitFor();
 }
 
 /** `npm run dev` as the README of the project has it. It needs the ports 5173 and 7070. */
