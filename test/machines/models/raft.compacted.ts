@@ -25,7 +25,7 @@ const old = (number: number): Entry => ({
 /**
  * A node that takes checkpoints often and has truncated its log. Its disk has the first chunk of a snapshot.
  */
-function compacted(voters: readonly string[]): RaftInput {
+function compacted(voters: readonly string[], learners: readonly string[] = []): RaftInput {
   return {
     id: 'n1',
     voters,
@@ -40,7 +40,7 @@ function compacted(voters: readonly string[]): RaftInput {
     restored: {
       ...restored(1, [old(4), old(5), old(6)]),
       base: { index: 3, term: 1 },
-      checkpoint: { index: 5, term: 1, membership: membershipOf(voters) },
+      checkpoint: { index: 5, term: 1, membership: { ...membershipOf(voters), learners } },
       incoming: { index: 9, term: 1, after: 'a', leaderTerm: 1 },
     },
   };
@@ -61,8 +61,8 @@ const OFFICE = [
 ];
 
 /** A leader that has truncated entries which n2 needs. n2 acknowledges no new entries. */
-export function sending(bounds: Bounds): Model<Machine> {
-  const model = raftDomain(bounds, [compacted(THREE)]);
+export function sending(bounds: Bounds, input = compacted(THREE)): Model<Machine> {
+  const model = raftDomain(bounds, [input]);
   return {
     ...model,
     *events(snapshot) {
@@ -93,6 +93,30 @@ export function sendingInTransfer(bounds: Bounds): Model<Machine> {
     events: (snapshot) => [...model.events(snapshot)].filter(({ type }) => !endings.includes(type)),
   };
 }
+
+/** A leader whose learner n2 falls silent during its snapshot. The leader gives the snapshot up, or removes n2. */
+export function abandoning(bounds: Bounds): Model<Machine> {
+  const input = compacted(['n1', 'n3'], ['n2']);
+  const model = sending(bounds, input);
+  const all = raftDomain(bounds, [input]);
+  return {
+    ...model,
+    *events(snapshot) {
+      const isSending = Boolean(snapshot.context.progress.n2?.snapshot);
+      // Only an established leader changes the members, so the snapshot begins after that.
+      const isSilent = isSending || snapshot.matches({ leader: 'establishing' });
+      for (const event of model.events(snapshot)) {
+        if (ENDINGS.includes(event.type) || (isSilent && 'from' in event && event.from === 'n2')) continue;
+        // The leader gives up only after several checks, so these are more likely.
+        yield* Array(isSending && event.type === 'quorum.timeout' ? 8 : 1).fill(event);
+      }
+      if (isSending) yield* [...all.events(snapshot)].filter(({ type }) => type === 'change.requested');
+    },
+  };
+}
+
+/** These end a snapshot or a term in other ways. */
+const ENDINGS = ['term.seen', 'snapshot.unavailable', 'transfer.requested'];
 
 function isProgressOfN2({ context }: Snapshot, event: Event): boolean {
   if (event.type !== 'append.response' || event.from !== 'n2' || !event.success) return false;

@@ -6,7 +6,7 @@ import type { Membership } from '../../../machines/raft/types.ts';
 import type { Model } from '../../../src/testing/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { restored } from '../../support/raft-chart.ts';
-import { changing, compacting, sending, sendingInTransfer } from './raft.compacted.ts';
+import { abandoning, changing, compacting, sending, sendingInTransfer } from './raft.compacted.ts';
 import { type Bounds, raftDomain } from './raft.domain.ts';
 import { isDefended, isHeard } from './raft.parts.ts';
 import { raftReference } from './raft.reference.ts';
@@ -187,6 +187,7 @@ function founding(bounds: Bounds): Model<Machine> {
 
 const NO_CHANGE =
   'without a change in progress the chart goes on to serving in the same step, and neither state has entry actions';
+const RECOVERY = 'no node of the model loses entries: see test/machines/raft/recovery.test.ts';
 const PASSES_THROUGH =
   'an established leader goes on to serving in the same step, and neither state has entry actions';
 
@@ -228,6 +229,13 @@ const subject: Subject<Machine> = {
     { model: stalling(WIDE), seed: 8, count: some(20), steps: 120 },
     { model: sending(WIDE), seed: 4, count: some(30), steps: 150 },
     { model: sendingInTransfer(WIDE), seed: 2, count: some(10), steps: 150 },
+    { model: abandoning(WIDE), seed: 1, count: some(10), steps: 400 },
+    {
+      model: abandoning({ ...WIDE, changes: [change([], [], ['n2'])] }),
+      seed: 1,
+      count: some(10),
+      steps: 400,
+    },
     { model: compacting(WIDE), seed: 5, count: some(30), steps: 100 },
     {
       model: changing({ ...MOVING, changes: CHANGES.slice(0, 2) }, [IN_CHANGE, LEAVING, SHRINKING]),
@@ -271,7 +279,18 @@ const subject: Subject<Machine> = {
     'leader.serving turn.ended: leads to leader.changing': NO_CHANGE,
     'leader.serving change.requested #2 [changesNothing]: leads to leader.changing': NO_CHANGE,
     'leader.transferring transfer.timeout: leads to leader.establishing': PASSES_THROUGH,
+    'leader.transferring transfer.timeout: leads to leader.changing': NO_CHANGE,
     'leader.changing (always) [isChangeComplete]: leads to leader.establishing': PASSES_THROUGH,
+    'leader requests.proposed [isForThisTerm]: leads to leader.establishing':
+      'the leader returns to its state in the same step, and a transferring leader has its own transition',
+    'leader.changing turn.ended #1 [mayLeaveJoint]: leads to leader.establishing':
+      'an established leader with a change in progress returns in the same step',
+  },
+  unmodelled: {
+    '(root) append.request #1 [matchesLog]: without reportRecovery': RECOVERY,
+    '(root) append.request #2: without reportRecovery': RECOVERY,
+    'leader append.response [isFromPeer]: without reportRecovery': RECOVERY,
+    'leader snapshot.response [isFromPeer]: without reportRecovery': RECOVERY,
   },
 };
 

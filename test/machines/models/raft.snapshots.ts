@@ -97,6 +97,8 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
   // A leader that steps down in this turn has already cleared the state of its leadership.
   const isLast = !part.startsWith('leader');
   const { reads } = isLast ? before.context : after.context;
+  // As in an append: the round that this turn has opened or that still waits, and otherwise none.
+  const round = reads.round > before.context.reads.round ? reads.round : (reads.pending.at(-1)?.round ?? 0);
   const expected: RaftEffect[] = [];
   for (const to of before.context.peers.filter((peer) => after.context.peers.includes(peer))) {
     const known = before.context.progress[to];
@@ -107,7 +109,7 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
     const offer = isCurrent ? snapshot.checkpoint : checkpoint;
     assert.ok(offer !== null && offer.index >= log.base.index, 'a checkpoint contains the truncated entries');
     const key = isCurrent ? snapshot.after : null;
-    expected.push({ type: 'snapshot.send', to, term, round: reads.round, checkpoint: offer, after: key });
+    expected.push({ type: 'snapshot.send', to, term, round, checkpoint: offer, after: key });
     if (isLast) continue;
     const is = after.context.progress[to];
     assert.deepEqual(

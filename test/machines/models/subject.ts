@@ -48,6 +48,8 @@ export type Subject<M extends AnyStateMachine> = {
   readonly equivalent?: Reasons;
   /** Mutants that behave differently but equally well, each with the reason. */
   readonly harmless?: Reasons;
+  /** Mutants of behaviour that the model leaves out, each with the test that notices it. */
+  readonly unmodelled?: Reasons;
 };
 
 /** The result of testing one mutant. */
@@ -76,14 +78,14 @@ export type ChartTests = {
 
 export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): ChartTests {
   const { machine, worlds, walks, reference, alarms = [], uncoverable = {} } = subject;
-  const { equivalent = {}, harmless = {}, kindOf } = subject;
+  const { equivalent = {}, harmless = {}, unmodelled = {}, kindOf } = subject;
   const chart = machine.id;
   const explored = once(() => worlds.map(({ model }) => pathsOf(model)));
   const paths = once(() => explored().flatMap((world) => world.paths));
   return {
     chart,
     machine,
-    spared: { ...equivalent, ...harmless },
+    spared: { ...equivalent, ...harmless, ...unmodelled },
     states: () => ({
       found: explored().map(({ states }) => states),
       expected: worlds.map(({ states }) => states),
