@@ -1272,6 +1272,14 @@ export const MUTANTS: readonly Mutant[] = [
     ...DEPLOYS,
   },
   {
+    name: 'a creation shares its token with a later step',
+    file: 'src/actors/step.ts',
+    search: '}_c` });',
+    replace: '}c` });',
+    test: 'test/regressions/two-invocations-share-a-key.test.ts',
+    title: '',
+  },
+  {
     name: 'an invocation starts before its commit',
     file: 'src/actors/owner.ts',
     search: 'actor.writes += 1;',

@@ -320,7 +320,8 @@ function runMachine(
     if (row === null) {
       // Save the new actor and reload it before delivering its first event. Otherwise the event could mutate the
       // initial context object, which is shared by all actors of this machine.
-      const first = begin({ ...context, token: context.token && `${context.token}c` });
+      // Its token must differ from that of every step. Those end with a number in base 36, so a letter alone would not do.
+      const first = begin({ ...context, token: context.token && `${context.token}_c` });
       first.create(resolveInput(first, cause));
       row = cause.type === 'create' ? saveIndexed(first) : save(first);
     }

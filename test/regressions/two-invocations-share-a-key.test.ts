@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import { createMachine, fromPromise } from 'xstate';
+import { MemoryOwner } from '../actors/memory-owner.ts';
+
+/**
+ * The billing example lost an invoice: its promise got the `self.id` of the first invoice, so the insert did nothing.
+ *
+ * Cause: a step's token ends with its number in base 36, and the creation of an actor appended the letter "c". That is
+ * also a digit. So the creation in step N shared its token with step 36 N + 12.
+ */
+it('an invocation that starts with its actor shares its key with no later one', async () => {
+  const keys: string[] = [];
+  const src = fromPromise(async ({ self }) => void keys.push(self.id));
+  const machine = createMachine({
+    id: 't',
+    initial: 'calling',
+    states: { calling: { invoke: { src }, on: { AGAIN: { target: 'calling', reenter: true } } } },
+  });
+  // Attempts and results take numbers, too. Ignored events move the later steps to other numbers.
+  for (const ignored of [0, 1, 2]) {
+    const owner = new MemoryOwner([machine]);
+    keys.length = 0;
+    await owner.create('t/a');
+    for (let count = 0; count < ignored; count += 1) await owner.send('t/a', { type: 'OTHER' });
+    for (let count = 0; count < 40; count += 1) await owner.send('t/a', { type: 'AGAIN' });
+    expect(keys).toHaveLength(41);
+    expect(keys.filter((key, position) => keys.indexOf(key) < position)).toEqual([]);
+  }
+});
