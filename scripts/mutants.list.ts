@@ -1277,7 +1277,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '}_c` });',
     replace: '}c` });',
     test: 'test/regressions/two-invocations-share-a-key.test.ts',
-    title: '',
+    title: 'the simulator',
   },
   {
     name: 'an invocation starts before its commit',

@@ -83,6 +83,8 @@ export class Replay {
   /** When an attempt of an invocation was last started or failed: in each actor, and in any. */
   readonly #attemptMs = new Map<string, number>();
   #anyAttemptMs = 0;
+  /** The index at which each child or invocation got its key. */
+  readonly #keyIndices = new Map<string, number>();
 
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
@@ -143,6 +145,7 @@ export class Replay {
     }
     // The owner also counts the attempts of steps in idempotency records.
     if (cause.type !== 'attempt' && cause.type !== 'suspend') this.#checkRequest(change, index);
+    if (row != null) this.#checkKeys(actor, index, before, row);
     for (const id of taken) this.#take(id, index, before !== null && emitted === undefined);
     this.counts.kept += kept.length;
     for (const id of kept) {
@@ -229,6 +232,20 @@ export class Replay {
       `The ${steps.length > STORY_LINES ? `last ${STORY_LINES} ` : ''}events that led there:`,
       ...lines,
     ].join('\n');
+  }
+
+  /** The key of a child is its idempotency key, so no later child may get it. */
+  #checkKeys(actor: string, index: number, before: ActorRow | null, row: ActorRow): void {
+    const known = new Set(before === null ? [] : parseDetails(before).children?.map(({ key }) => key));
+    for (const { key } of parseDetails(row).children ?? []) {
+      if (known.has(key)) continue;
+      const first = this.#keyIndices.get(key);
+      if (first !== undefined) {
+        const text = `two children of ${actor} got the key ${key}, at index ${first} and at index ${index}`;
+        throw new Finding('reused-key', actor, text);
+      }
+      this.#keyIndices.set(key, index);
+    }
   }
 
   /** A request has at most one record. A refusal leaves a plain key unused, and is recorded under the key of its node. */
