@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import type { counter } from '../support/counter.ts';
-import { SOAK, soakOnly } from '../support/more.ts';
+import { soakOnly } from '../support/more.ts';
 
 /** Actors on real nodes that are really killed. */
 
@@ -47,8 +47,7 @@ it('applies each event once and shows each state once, while leaders are killed 
     else await nodes.stop(victim, 'SIGKILL');
     await progress();
     if (fault === 'pause') nodes.resume(victim);
-    // Only a further fault needs the third node again.
-    else if (SOAK) {
+    else {
       nodes.run(victim, ...ACTORS);
       await nodes.ready(victim);
     }

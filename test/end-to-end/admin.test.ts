@@ -1,49 +1,21 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { adminCommand } from '../../src/cli/admin.ts';
-import { startNode } from '../../src/server/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import { runCommand } from '../support/command.ts';
-import { SOAK } from '../support/more.ts';
-import { freePorts } from '../support/served-cluster.ts';
 
 /** `actorum admin` with real nodes. */
 
 const admin = (...args: readonly string[]) =>
   runCommand(adminCommand, args.includes('--via') ? [...args, '--timeout-s', '20'] : args);
 
-const IDS = ['n1', 'n2', 'n3'];
-type Cluster = Pick<ServedCluster, 'url' | 'end'>;
-
-/** The gate's nodes run inside the test's process. */
-async function startEmbedded(): Promise<Cluster> {
-  const directory = mkdtempSync(join(tmpdir(), 'actorum-admin-'));
-  const ports = await freePorts(IDS.length);
-  const cluster = Object.fromEntries(IDS.map((id, i) => [id, `127.0.0.1:${ports[i]}`]));
-  const nodes = await Promise.all(
-    IDS.map((id) =>
-      startNode({ id, cluster, dataDir: join(directory, id), http: '127.0.0.1:0', logLevel: 'silent' }),
-    ),
-  );
-  return {
-    url: (id) => nodes[IDS.indexOf(id)]?.url ?? '',
-    async end() {
-      await Promise.all(nodes.map((node) => node.stop()));
-      rmSync(directory, { recursive: true });
-    },
-  };
-}
-
-describe('a cluster', () => {
-  let cluster: Cluster;
+describe('a cluster of real processes', () => {
+  let cluster: ServedCluster;
   const ask = (...args: readonly string[]) => admin(...args, '--via', cluster.url('n1'));
   const membersAfter = async (...args: readonly string[]) =>
     JSON.parse((await ask(...args, '--json')).stdout);
 
   beforeAll(async () => {
-    cluster = await (SOAK ? ServedCluster.start(IDS) : startEmbedded());
+    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
   });
   afterAll(() => cluster.end());
 

@@ -14,7 +14,6 @@ import {
   start,
   told,
 } from '../support/disk-model.ts';
-import { SOAK } from '../support/more.ts';
 
 const MEMBERSHIP = { voters: ['a', 'b', 'c'], outgoing: [], learners: [] };
 const at = (index: number): Checkpoint => ({ index, term: 1, membership: MEMBERSHIP });
@@ -213,8 +212,7 @@ describe('a crash between any two operations of a disk', () => {
       { type: 'checkpoint', at: at(8), changes: [['key/"a"', 100]] },
     ]);
     let crashes = 0;
-    // The gate takes every fourth point of the first crash.
-    for (const [puts, bytes] of crashPoints(engine).filter((_, at) => SOAK || at % 4 === 0)) {
+    for (const [puts, bytes] of crashPoints(engine)) {
       if (puts >= putsUntilTrue(engine)) continue;
       const first = engine.crashed(puts, bytes);
       start(first);

@@ -5,7 +5,6 @@ import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { readAll, start } from '../support/disk-model.ts';
-import { SOAK } from '../support/more.ts';
 
 const at = (index: number): Checkpoint => ({
   index,
@@ -119,19 +118,18 @@ describe('damage to the records of a disk', () => {
   });
 
   it('a flipped bit in any byte of any record is reported or harmless', () => {
-    const stride = SOAK ? 1 : 3;
     const seen = { told: 0, harmless: 0 };
     for (const [number, [key, value]] of records.entries()) {
-      for (let byte = 0; byte < value.length; byte += stride) {
+      for (let byte = 0; byte < value.length; byte += 1) {
         const flipped = value.slice();
         flipped[byte] = (flipped[byte] as number) ^ (1 << ((byte * 5) % 8));
         const damaged = records.with(number, [key, flipped]);
         seen[check(damaged, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
       }
     }
-    expect(seen.told).toBeGreaterThan(400 / stride);
+    expect(seen.told).toBeGreaterThan(400);
     // Damage is harmless in one of the two copies of a superblock, and in replaced records.
-    expect(seen.harmless).toBeGreaterThan(400 / stride);
+    expect(seen.harmless).toBeGreaterThan(400);
   });
 
   it('every bit of the checksum and of the content is checked', () => {

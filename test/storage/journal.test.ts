@@ -2,7 +2,6 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Frame, PAGE_BYTES, readFrames, serializeFrame } from '../../src/storage/journal.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
-import { SOAK } from '../support/more.ts';
 
 const SECTOR = 512;
 
@@ -96,7 +95,7 @@ describe('a journal', () => {
     ).length;
     expect(filling).toBe(6);
     const needed = 2 ** (sectors - filling) - 1;
-    for (let kept = 0; kept < 2 ** sectors; kept += SOAK ? 37 : 111) {
+    for (let kept = 0; kept < 2 ** sectors; kept += 37) {
       const torn = whole.slice();
       for (let i = 0; i < sectors; i += 1) {
         if ((kept & (1 << i)) === 0) torn.fill(0, start + i * SECTOR, start + (i + 1) * SECTOR);
@@ -119,13 +118,8 @@ describe('a journal', () => {
   it('a flipped bit in any byte of any frame is reported, or is in the padding', () => {
     const seen = { told: 0, harmless: 0 };
     const flipped = whole.slice();
-    // The gate takes every seventh byte within the long values, and every byte around them.
-    const [x, y] = text('xy');
-    const isInValue = (index: number) =>
-      whole.subarray(index, index + 8).every((byte) => byte === x || byte === y);
-    const strideAt = (index: number) => (!SOAK && isInValue(index) ? 7 : 1);
     // A part of the padding is enough, because it is never read.
-    for (let index = 0; index < used; index += whole[index] === 0xff ? 16 : strideAt(index)) {
+    for (let index = 0; index < used; index += whole[index] === 0xff ? 16 : 1) {
       flipped[index] = (whole[index] as number) ^ (1 << ((index * 3) % 8));
       const found = outcome(flipped);
       flipped[index] = whole[index] as number;
@@ -138,7 +132,7 @@ describe('a journal', () => {
         seen.harmless += 1;
       }
     }
-    expect(seen.told).toBeGreaterThan(SOAK ? 14_000 : 2000);
+    expect(seen.told).toBeGreaterThan(14_000);
     expect(seen.harmless).toBeGreaterThan(100);
   });
 

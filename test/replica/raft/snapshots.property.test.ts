@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import { proposal, write } from '../../support/messages.ts';
-import { SOAK } from '../../support/more.ts';
 import { type Envelope, partition, RaftNetwork } from '../../support/raft-network.ts';
 
 /**
@@ -147,7 +146,6 @@ class World {
 
 describe('a snapshot', () => {
   it('equals the state of its sender, whatever messages are lost and whichever nodes restart', () => {
-    const runs = SOAK ? 60 : 25;
     let installed = 0;
     fc.assert(
       fc.property(
@@ -163,8 +161,8 @@ describe('a snapshot', () => {
           for (const other of others) expect(other).toEqual(first);
         },
       ),
-      { seed: 11, numRuns: runs },
+      { seed: 11, numRuns: 60 },
     );
-    expect(installed, 'some runs install a snapshot').toBeGreaterThanOrEqual(runs);
+    expect(installed, 'some runs install a snapshot').toBeGreaterThanOrEqual(60);
   });
 });

@@ -39,7 +39,7 @@ describe('a crash between any two operations of any disk', () => {
   });
 
   it.each(['none', 'all'] as const)('loses nothing, whether its commit is on the disk (%s)', (kept) => {
-    for (const point of points.filter((_, at) => SOAK || at % 13 === 0)) {
+    for (const point of points.filter((_, at) => SOAK || at % 7 === 0)) {
       const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
       const result = simulate(options);
       expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();

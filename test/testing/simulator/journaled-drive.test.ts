@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
-import { SOAK } from '../../support/more.ts';
 
 function run(seed: number, faults: string, others = {}) {
   const options = {
@@ -27,12 +26,11 @@ function run(seed: number, faults: string, others = {}) {
 
 // This test has to notice the bugs that scripts/mutants.list.ts plants in the journal.
 it('the journal keeps every acknowledged write through crashes, torn frames and failed writes', () => {
-  const seeds = SOAK ? 12 : 5;
   let restarts = 0;
-  for (let seed = 1; seed <= seeds; seed += 1) {
+  for (let seed = 1; seed <= 12; seed += 1) {
     restarts += run(seed, 'kill:torn@2,stuck-disk@1,io-error@0.3,disk-full@0.2').stats.restarts;
   }
-  expect(restarts).toBeGreaterThan(6 * seeds);
+  expect(restarts).toBeGreaterThan(72);
 });
 
 it('a flipped bit in a frame keeps its node from starting', () => {
