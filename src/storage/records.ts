@@ -9,14 +9,14 @@ import type { Key } from './engine.ts';
 
 const POLYNOMIAL = 0x82f63b78;
 /** Eight tables of 256 entries. The loop reads them without a helper, which is slow unless V8 inlines it. */
-const T0 = makeTable(0);
-const T1 = makeTable(1);
-const T2 = makeTable(2);
-const T3 = makeTable(3);
-const T4 = makeTable(4);
-const T5 = makeTable(5);
-const T6 = makeTable(6);
-const T7 = makeTable(7);
+const T0 = makeTable();
+const T1 = appendZero(T0);
+const T2 = appendZero(T1);
+const T3 = appendZero(T2);
+const T4 = appendZero(T3);
+const T5 = appendZero(T4);
+const T6 = appendZero(T5);
+const T7 = appendZero(T6);
 
 /**
  * The checksum of the bytes from `from` up to, and without, `to`.
@@ -48,13 +48,18 @@ export function crc32cOfKey(key: string): number {
   return ~c >>> 0;
 }
 
-/** The remainder of each byte, if so many zero bytes follow it. */
-function makeTable(zeros: number): Int32Array {
+/** The remainder of each byte. */
+function makeTable(): Int32Array {
   return Int32Array.from({ length: 256 }, (_, byte) => {
     let c = byte;
-    for (let bit = 0; bit < 8 * (1 + zeros); bit += 1) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
+    for (let bit = 0; bit < 8; bit += 1) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
     return c;
   });
+}
+
+/** The remainders of a table, if one more zero byte follows. */
+function appendZero(table: Int32Array): Int32Array {
+  return table.map((c) => (T0[c & 0xff] as number) ^ (c >>> 8));
 }
 
 /** Converts the content of records to the values of an engine, and detects damage. */
