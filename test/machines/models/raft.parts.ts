@@ -239,3 +239,11 @@ export function fast({ progress, ownLog: { unconfirmed } }: RaftContext): readon
   const written = unconfirmed?.writtenIndex ?? 0;
   return Object.keys(progress).filter((peer) => progress[peer]?.active && progress[peer].match >= written);
 }
+
+/**
+ * The round of reads in a leader's messages: the one that still waits, or 0. A leader that is the only voter confirms
+ * a round in the turn that opens it, and names that one.
+ */
+export function askedRound(before: RaftContext['reads'], after: RaftContext['reads']): number {
+  return after.round > before.round ? after.round : (after.pending.at(-1)?.round ?? 0);
+}

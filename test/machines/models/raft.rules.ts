@@ -12,6 +12,7 @@ import {
   verdictOn,
 } from './raft.changes.ts';
 import {
+  askedRound,
   decides,
   defers,
   entriesBetween,
@@ -193,8 +194,7 @@ function sendsItsLog({ before, event, after, effects, from, to: part }: Seen): v
   const { term } = after.context;
   // A leader that steps down in this turn has already cleared its reads.
   const { reads } = leads(part) ? after.context : before.context;
-  // A leader that is the only voter confirms a round in the same turn.
-  const asked = reads.round > before.context.reads.round ? reads.round : (reads.pending.at(-1)?.round ?? 0);
+  const asked = askedRound(before.context.reads, reads);
   const told = new Set(effects.flatMap((effect) => (effect.type === 'snapshot.send' ? [effect.to] : [])));
   for (const { to, message } of sends(effects)) {
     if (message.type !== 'append.request') continue;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEffect, SnapshotRequest } from '../../../machines/raft/events.ts';
-import { termOf } from './raft.parts.ts';
+import { askedRound, termOf } from './raft.parts.ts';
 import type { Seen } from './raft.rules.ts';
 
 /** The rules of section 7 and figure 13 of the paper for any single step of one node. */
@@ -97,8 +97,7 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
   // A leader that steps down in this turn has already cleared the state of its leadership.
   const isLast = !part.startsWith('leader');
   const { reads } = isLast ? before.context : after.context;
-  // As in an append: the round that this turn has opened or that still waits, and otherwise none.
-  const round = reads.round > before.context.reads.round ? reads.round : (reads.pending.at(-1)?.round ?? 0);
+  const round = askedRound(before.context.reads, reads);
   const expected: RaftEffect[] = [];
   for (const to of before.context.peers.filter((peer) => after.context.peers.includes(peer))) {
     const known = before.context.progress[to];
