@@ -5,18 +5,23 @@ import { modelOf, withInner } from '../../../src/runtime/introspection/model.ts'
 import { compactOf } from '../../../src/ui/charts/draw/compact.ts';
 import { drawChart } from '../../../src/ui/charts/draw/index.ts';
 import { withFittedSpans } from '../../../src/ui/charts/draw/svg.ts';
+import { soakOnly } from '../../support/more.ts';
 import { insurance } from './insurance.ts';
 
-const names = Array.from({ length: 60 }, (_, position) => `s${position}`);
-const sequence = createMachine({
-  initial: 's0',
-  states: Object.fromEntries(
-    names.map((name, at) => [
-      name,
-      { on: { NEXT: names[at + 1] ?? 's0', ...(at % 9 === 0 && { CANCEL: 's59' }) } },
-    ]),
-  ),
-});
+/** States in a row. Every ninth can also skip to the last one. */
+function createSequence(length: number) {
+  const names = Array.from({ length }, (_, position) => `s${position}`);
+  return createMachine({
+    initial: 's0',
+    states: Object.fromEntries(
+      names.map((name, at) => [
+        name,
+        { on: { NEXT: names[at + 1] ?? 's0', ...(at % 9 === 0 && { CANCEL: `s${length - 1}` }) } },
+      ]),
+    ),
+  });
+}
+const sequence = createSequence(52);
 /** Too few phases for rows, so arrows lead between them. */
 const twoPhases = createMachine({
   id: 'two',
@@ -50,14 +55,17 @@ it('repeats a transition that leaves a state as an arrow between the outer state
   expect(a?.transitions.map(({ label, targets }) => `${label} ${targets}`)).toEqual(['IN b', 'OUT b']);
 });
 
-// The library breaks an arrow of `sequence` at the first ratio. That chart was once drawn as one column.
-it.each([insurance, sequence])('a large drawing has about the shape of a screen: %#', async (machine) => {
-  const [, width = 0, height = 0] = (
-    /width="([\d.]+)" height="([\d.]+)"/.exec(await drawChart(machine)) ?? []
-  ).map(Number);
-  expect(Math.max(width / height, height / width)).toBeLessThan(2.5);
-  expect(width * height).toBeLessThan(6_000_000);
-});
+// The library breaks an arrow when it wraps these sequences. They were once drawn as one column.
+it.each([insurance, sequence, ...soakOnly(42, 43, 51, 60).map(createSequence)])(
+  'a large drawing has about the shape of a screen: %#',
+  async (machine) => {
+    const [, width = 0, height = 0] = (
+      /width="([\d.]+)" height="([\d.]+)"/.exec(await drawChart(machine)) ?? []
+    ).map(Number);
+    expect(Math.max(width / height, height / width)).toBeLessThan(2.5);
+    expect(width * height).toBeLessThan(6_000_000);
+  },
+);
 
 it('a line of a PNG has its planned width in a much wider font', async () => {
   const svg = await drawChart(

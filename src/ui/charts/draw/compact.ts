@@ -29,7 +29,7 @@ export function isLarge({ states }: ChartModel): boolean {
  * between the two outer states has its event. A transition that only enters an outer state ends at that state's border,
  * and its label has the rest of the path. The phases of a chart have no arrows between them; see `hasPhases`.
  */
-export function compactOf(chart: ChartModel): ChartModel {
+export function compactOf(chart: ChartModel, maxSkipped = MAX_SKIPPED): ChartModel {
   const all = withInner(chart.root);
   const parents = new Map(all.flatMap((state) => state.children.map((child) => [child, state] as const)));
   const listOuter = (state?: StateModel): StateModel[] =>
@@ -40,7 +40,7 @@ export function compactOf(chart: ChartModel): ChartModel {
     for (const transition of source.transitions) {
       const { targets, targetIds } = transition;
       const target = targetIds.length === 1 ? all.find(({ id }) => id === targetIds[0]) : undefined;
-      const ends = target && findEnds(listOuter(source), listOuter(target));
+      const ends = target && findEnds(listOuter(source), listOuter(target), maxSkipped);
       const own = transitions.get(source) as TransitionModel[];
       if (ends?.from === source) {
         const rest = ends.to === target ? {} : { leadsTo: target?.path.slice(ends.to.path.length) };
@@ -96,6 +96,7 @@ function aimAt({ id, path }: StateModel): Pick<TransitionModel, 'targets' | 'tar
 function findEnds(
   source: readonly StateModel[],
   target: readonly StateModel[],
+  maxSkipped: number,
 ): { readonly from: StateModel; readonly to: StateModel } | undefined {
   const depth = target.findIndex((state, position) => state !== source[position]);
   const to = target[depth];
@@ -103,5 +104,5 @@ function findEnds(
   if (to === undefined || parent === undefined || to.isRegion || hasPhases(parent)) return undefined;
   const from = source[depth] ?? parent;
   const skipped = Math.abs(parent.children.indexOf(to) - parent.children.indexOf(from)) - 1;
-  return isLong(parent) && skipped > MAX_SKIPPED ? undefined : { from, to };
+  return isLong(parent) && skipped > maxSkipped ? undefined : { from, to };
 }

@@ -31,8 +31,17 @@ const drawings = new WeakMap<ChartModel, Promise<string>>();
 export function drawModel(chart: ChartModel): Promise<string> {
   const known = drawings.get(chart);
   if (known !== undefined) return known;
-  const shown = isLarge(chart) ? compactOf(chart) : chart;
-  const drawing = layout(shown).then((scene) => svgOf(shown, scene));
+  const drawing = draw(chart);
   drawings.set(chart, drawing);
   return drawing;
+}
+
+async function draw(chart: ChartModel): Promise<string> {
+  if (!isLarge(chart)) return svgOf(chart, await layout(chart));
+  const compact = compactOf(chart);
+  const scene = await layout(compact);
+  if (!scene.hasFailedWrap) return svgOf(compact, scene);
+  // Only arrows that skip states can break. They become rows in the boxes of their sources.
+  const chain = compactOf(chart, 0);
+  return svgOf(chain, await layout(chain));
 }

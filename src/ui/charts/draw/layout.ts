@@ -16,6 +16,8 @@ export type Scene = Size & {
   /** The positions of labels, by the id of the arrow's first line. */
   readonly labels: ReadonlyMap<string, Point>;
   readonly contents: ReadonlyMap<string, Content>;
+  /** Whether a long sequence of states is one column, because the library broke an arrow when it wrapped them. */
+  readonly hasFailedWrap?: boolean;
 };
 
 /** The widths of texts in pixels: in a box without inner states, in one with inner states, and on an arrow. */
@@ -63,7 +65,20 @@ function load(): Promise<ELK> {
  * alternative that has the least height within the page width. For the outer state it is then a box of fixed size.
  */
 export async function layout(chart: ChartModel): Promise<Scene> {
-  return layoutPart(await load(), chart, chart.root);
+  return layoutPart(cacheLayouts(await load()), chart, chart.root);
+}
+
+type LayOut = (graph: ElkNode) => Promise<ElkNode>;
+
+/** Lays out each graph once. Alternatives that differ only in their room for text give the same graph if all texts are short. */
+function cacheLayouts(elk: ELK): LayOut {
+  const layouts = new Map<string, Promise<ElkNode>>();
+  return (graph) => {
+    const key = JSON.stringify(graph);
+    const laidOut = layouts.get(key) ?? elk.layout(graph);
+    layouts.set(key, laidOut);
+    return laidOut;
+  };
 }
 
 function planOf({ isOverview }: ChartModel): Plan {
@@ -79,9 +94,6 @@ function widestOf(chart: ChartModel, top: StateModel): number {
 /** The ratio of width to height that a large chart should have. */
 const SCREEN_RATIO = 1.5;
 
-/** The ratios for a wrapped sequence. If one breaks an arrow, the next one cuts the rows elsewhere: see `isConnected`. */
-const WRAP_RATIOS = [SCREEN_RATIO, 1.9, 1.1, 2.4, 0.8];
-
 /** For each alternative of a plan: the square of the width for boxes in rows, as a multiple of their area. */
 const ROW_SHAPES = [1.6, 2.4, 3.6];
 
@@ -91,11 +103,11 @@ function costOnScreen({ width, height }: Size): number {
   return width * height * (1 + 0.15 * Math.max(ratio, 1 / ratio));
 }
 
-async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise<Scene> {
+async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): Promise<Scene> {
   const inner: [StateModel, Scene][] = [];
   for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
     // Regions in rows may have empty space around their frame, where arrows must not end.
-    const scene = await layoutPart(elk, chart, state);
+    const scene = await layoutPart(layOut, chart, state);
     const { width, height } = scene.rects.get(state.id) as Rect;
     inner.push([state, { ...scene, width, height }]);
   }
@@ -105,10 +117,11 @@ async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise
   const widest = widestOf(chart, top);
   const costOnPage = ({ width, height }: Size) => height + 4 * Math.max(0, width - widest);
   const cost = isLarge(chart) ? costOnScreen : costOnPage;
-  for (const way of ways.keys()) scenes.push(await layoutInOneWay(elk, chart, top, done, way));
-  return scenes
-    .filter((scene, way) => way === 0 || isConnected(scene))
-    .reduce((best, scene) => (cost(scene) < cost(best) ? scene : best));
+  for (const way of ways.keys()) scenes.push(await layoutInOneWay(layOut, chart, top, done, way));
+  const usable = scenes.filter((scene, way) => way === 0 || isConnected(scene));
+  const best = usable.reduce((least, scene) => (cost(scene) < cost(least) ? scene : least));
+  const hasFailedWrap = (isLong(top) && usable.length === 1) || inner.some(([, part]) => part.hasFailedWrap);
+  return { ...best, hasFailedWrap };
 }
 
 /**
@@ -116,12 +129,11 @@ async function layoutPart(elk: ELK, chart: ChartModel, top: StateModel): Promise
  * is made once more.
  */
 async function layoutInOneWay(
-  elk: ELK,
+  layOut: LayOut,
   chart: ChartModel,
   top: StateModel,
   done: ReadonlyMap<string, Scene>,
   way: number,
-  wrapRatios: readonly number[] = WRAP_RATIOS,
 ): Promise<Scene> {
   const [direction, room] = planOf(chart).ways[way] as Plan['ways'][number];
   const write = writer(chart);
@@ -133,7 +145,7 @@ async function layoutInOneWay(
     isLarge(chart) ? Math.sqrt((ROW_SHAPES[way] as number) * area) : 0,
   );
   const wraps = isLarge(chart) && direction === 'RIGHT' && isLong(top);
-  const wrapRatio = wraps ? (wrapRatios[0] ?? null) : null;
+  const wrapRatio = wraps ? SCREEN_RATIO : null;
   const contentsWith = (widths: ReadonlyMap<string, number>) =>
     new Map(
       withInner(top).map((state) => {
@@ -144,7 +156,7 @@ async function layoutInOneWay(
   const run = async (contents: ReadonlyMap<string, Content>, widths: ReadonlyMap<string, number>) => {
     const textOf = (state: StateModel) => contents.get(state.id) as Content;
     const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
-    const graph = await elk.layout(
+    const graph = await layOut(
       graphOf(
         { isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth, wrapRatio },
         direction,
@@ -160,12 +172,10 @@ async function layoutInOneWay(
     const before = contents.get(id);
     return width === before?.width && height === before.height;
   });
-  const scene = isSettled ? first : await run(wider, widths);
-  if (wrapRatio === null || isConnected(scene)) return scene;
-  return layoutInOneWay(elk, chart, top, done, way, wrapRatios.slice(1));
+  return isSettled ? first : run(wider, widths);
 }
 
-/** Whether each arrow reaches its target. The library loses a part of an arrow that it wraps more than once. */
+/** Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states. */
 function isConnected({ arrows, lines, rects }: Scene): boolean {
   const touches = (point: Point | undefined, id: string) =>
     point !== undefined &&
