@@ -1,5 +1,7 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { configDefaults, defineConfig } from 'vitest/config';
+import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { MORE, soakOnly } from './test/support/more.ts';
 
@@ -8,15 +10,33 @@ const ISOLATED = ['test/regressions/two-processes-lock-one-directory.test.ts'];
 /** So does this one. Only the soak runs it, because Vite would have to transform the whole simulator. */
 const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
 
-/** These files take longest. At the end of a run, they would leave a core idle. */
-const LONGEST =
-  /\/(conformance|installed-package|models|faults|trouble|store|page|pages|readme|namespaces|nodes|commands|actor-run|actors|dev|kill|seeds|imports|served-conflict-store|hostile-actors|sim-jobs|lost-directory)\.test\.ts$/;
+const FILES = ['test', 'examples']
+  .flatMap((folder) =>
+    readdirSync(new URL(folder, import.meta.url), { recursive: true }).map((name) => `${folder}/${name}`),
+  )
+  .filter((file) => file.endsWith('.test.ts') && !file.includes('node_modules'))
+  .filter((file) => ![...ISOLATED, CATALOGUE].includes(file));
+
+/** Imports and calls of tests that wait for timers, sockets or other processes. A wrong guess only costs time. */
+const SIGNS_OF_WAITING =
+  /child_process|timers\/promises|\.poll\(|sleep\(|node:net|startNode|testCommand|\/(browser|postgres|ran|node-process|(own|conflict)-nodes|inner-node|(served|embedded)-cluster)\.ts'/;
+
+function waits(file: string): boolean {
+  return SIGNS_OF_WAITING.test(readFileSync(new URL(file, import.meta.url), 'utf8'));
+}
+
+/** These files take longest, in this order. At the end of a run, they would leave a core idle. */
+const LONGEST = [
+  /\/(conformance|store|trouble|readme|repairs|first-node-starts-a-second-cluster|models|imports)\.test\.ts$/,
+  /\/(conflict-store|hostile-actors|ready-before-catching-up|installed-package|indexes|full-disk|large)\.test\.ts$/,
+  /\/(commands|backup|nodes|actors|dev|mistakes|page|pages|tcp|faults|actor-run|deploys?)\.test\.ts$/,
+];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     // A change of the project ends a process, and the next one has to load and optimize all modules again.
     const rank = ({ project, moduleId }: TestSpecification) =>
-      project.name === 'isolated' ? 0 : LONGEST.test(moduleId) ? 1 : 2;
+      project.name === 'isolated' ? -1 : [...LONGEST, /./].findIndex((names) => names.test(moduleId));
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
   }
 }
@@ -29,8 +49,6 @@ const COMMON = {
   hookTimeout: 120_000,
   pool: 'forks',
   setupFiles: ['test/support/measure-cpu.ts', 'test/support/fast-check.ts'],
-  // More than the two cores that there may be, because many tests wait for timers, disks and other processes.
-  maxWorkers: 5,
   // Tests of clusters start several processes each.
   maxConcurrency: 3,
   env: {
@@ -42,22 +60,31 @@ const COMMON = {
   },
 };
 
-const shared = {
+const SHARED = {
   ...COMMON,
-  name: 'shared',
-  include: ['{test,examples}/**/*.test.ts'],
-  exclude: [...configDefaults.exclude, ...ISOLATED, CATALOGUE],
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
   // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see decision 0062.
   experimental: { viteModuleRunner: false, nodeLoader: false },
   setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };
-const isolated = { ...COMMON, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
+
+// Each process has to optimize the same code again. So files that only compute run first, in one process per core.
+const compute = {
+  ...SHARED,
+  name: 'compute',
+  include: FILES.filter((file) => !waits(file)),
+  maxWorkers: availableParallelism(),
+  sequence: { groupOrder: 1 },
+};
+// Files that wait need more processes than cores.
+const IO_BOUND = { maxWorkers: 8, sequence: { groupOrder: 2 } };
+const io = { ...SHARED, ...IO_BOUND, name: 'io', include: FILES.filter(waits) };
+const isolated = { ...COMMON, ...IO_BOUND, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
 
 export default defineConfig({
   test: {
-    projects: [shared, isolated].map((test) => ({ test })),
+    projects: [compute, io, isolated].map((test) => ({ test })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     sequence: { sequencer: LongestFirst },

@@ -198,6 +198,6 @@ function run(command, ...args) {
 }
 
 if (withTypes) {
-  run('npx', 'tsc', '-p', 'scripts/tsconfig.types.json');
+  run('node_modules/.bin/tsc', '-p', 'scripts/tsconfig.types.json');
   run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client');
 }

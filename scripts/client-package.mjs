@@ -41,5 +41,5 @@ writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)
 copyFileSync('src/client/README.md', join(folder, 'README.md'));
 copyFileSync('LICENSE', join(folder, 'LICENSE'));
 
-const types = ['tsc', '-p', 'scripts/tsconfig.client.json', '--outDir', join(folder, 'types')];
-process.exitCode = spawnSync('npx', types, { stdio: 'inherit' }).status ?? 1;
+const types = ['-p', 'scripts/tsconfig.client.json', '--outDir', join(folder, 'types')];
+process.exitCode = spawnSync('node_modules/.bin/tsc', types, { stdio: 'inherit' }).status ?? 1;

@@ -74,7 +74,8 @@ function copyOfTheTree(): string {
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   // This config does not build the bundle. No test of the list notices its bug through it.
   const config = `import all from './vitest.config.ts';
-export default { test: { ...all.test.projects[0].test, bail: 1, testTimeout: ${TIMEOUT_MS} } };
+const include = all.test.projects.flatMap(({ test }) => test.include);
+export default { test: { ...all.test.projects[0].test, include, bail: 1, testTimeout: ${TIMEOUT_MS} } };
 `;
   writeFileSync(join(copy, 'mutants.config.ts'), config);
   return copy;

@@ -1,8 +1,9 @@
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import type { counter } from '../support/counter.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
 /** Actors on real nodes that are really killed. */
 
@@ -31,6 +32,8 @@ it('applies each event once and shows each state once, while leaders are killed 
       while (!isOver) {
         await actor.send({ type: 'ADD' });
         added += 1;
+        // Without a pause, the writers take the CPU from a node that starts.
+        if (!SOAK) await setTimeout(20);
       }
     }),
   );

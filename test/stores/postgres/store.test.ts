@@ -351,7 +351,8 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     }
     expect(firsts.map(([, hasRead]) => hasRead)).toEqual([false, true, false, false]);
     await fetch(`${node.url}/actors/register/deleted`, { method: 'DELETE' });
-    await Promise.all(range(300).map((key) => send('busy', `${key}`)));
+    // On a busy machine, the worker refuses events that wait in a long queue.
+    for (const batch of range(30)) await Promise.all(range(10).map((key) => send('busy', `${batch}-${key}`)));
     expect([(await send('a', 'new'))[1], (await send('busy', 'new'))[1]]).toEqual([false, true]);
     for (const _ of ['by the same worker', 'by the next one']) {
       for (const [position, [id, key]] of cases.entries()) {
