@@ -10,6 +10,11 @@ class SlowOutput extends Writable {
   private held: (() => void)[] = [];
   stalled = false;
 
+  constructor() {
+    // The default is 64 KiB since Node 22.
+    super({ highWaterMark: 16 * 1024 });
+  }
+
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     this.writes.push(chunk.toString());
     if (this.stalled) this.held.push(done);
