@@ -64,15 +64,18 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   const { written, refusal } = await fill(large);
   expect(refusal?.status).toBe(503);
   expect(refusal?.text).toMatch(/the disk of n2 is almost full.*"applied":false/);
-  expect(written.length).toBeGreaterThan(25);
   expect(cluster.log('n2')).toContain('the disk of n2 is almost full');
-  // A checkpoint may free some pages meanwhile, so the disk is filled again before each look.
+  // The first refusal may come before a checkpoint. One may also free some pages meanwhile, so
+  // the disk is filled again before each look.
   const fillAndRead = async (url: string, path: string) => {
     written.push(...(await fill(large, `${written.length}-`)).written);
     return (await ask(url, 'GET', path)).text;
   };
   await expect.poll(() => fillAndRead(small, '/metrics'), PATIENCE).toContain('actorum_disk_full 1\n');
   await expect.poll(() => fillAndRead(large, '/status'), PATIENCE).toMatch(/"warnings":.*the disk of n2/);
+  await expect
+    .poll(() => fillAndRead(large, '/status').then(() => written.length), PATIENCE)
+    .toBeGreaterThan(25);
 
   // Another program takes the rest while the node is down.
   await cluster.stop('n2');
