@@ -25,18 +25,20 @@ function waits(file: string): boolean {
   return SIGNS_OF_WAITING.test(readFileSync(new URL(file, import.meta.url), 'utf8'));
 }
 
-/** These files take longest, in this order. At the end of a run, they would leave a core idle. */
-const LONGEST = [
-  /\/(conformance|store|trouble|readme|repairs|first-node-starts-a-second-cluster|models|imports)\.test\.ts$/,
-  /\/(conflict-store|hostile-actors|ready-before-catching-up|installed-package|indexes|full-disk|large)\.test\.ts$/,
-  /\/(commands|backup|nodes|actors|dev|mistakes|page|pages|tcp|faults|actor-run|deploys?)\.test\.ts$/,
+/** The files that run first, in this order. At the end of a run, a long file would leave a core idle. */
+const FIRST = [
+  /\/(conformance|store|trouble|repairs|models|actor-run)\.test\.ts$/,
+  // These keep the cores busy while the others wait.
+  /\/(installed-package|client-package|nodes|actors|durable|sandbox|charts|test|page|imports)\.test\.ts$/,
+  /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)\.test\.ts$/,
+  /\/(indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)\.test\.ts$/,
 ];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     // A change of the project ends a process, and the next one has to load and optimize all modules again.
     const rank = ({ project, moduleId }: TestSpecification) =>
-      project.name === 'isolated' ? -1 : [...LONGEST, /./].findIndex((names) => names.test(moduleId));
+      project.name === 'isolated' ? -1 : [...FIRST, /./].findIndex((names) => names.test(moduleId));
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
   }
 }
@@ -78,7 +80,7 @@ const compute = {
   sequence: { groupOrder: 1 },
 };
 // Files that wait need more processes than cores.
-const IO_BOUND = { maxWorkers: 8, sequence: { groupOrder: 2 } };
+const IO_BOUND = { maxWorkers: 7, sequence: { groupOrder: 2 } };
 const io = { ...SHARED, ...IO_BOUND, name: 'io', include: FILES.filter(waits) };
 const isolated = { ...COMMON, ...IO_BOUND, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
 
