@@ -1579,6 +1579,22 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'has stopped waiting',
   },
   {
+    name: 'executor: a flood of events goes to the node without flow control',
+    file: 'src/actors/executor/held-events.ts',
+    search: 'if (sender.reported < WINDOW) this',
+    replace: 'if (sender.reported < MAX_EVENTS) this',
+    test: 'test/actors/executor.test.ts',
+    title: 'a burst of a callback',
+  },
+  {
+    name: 'executor: a resumed actor gets the rest of a burst whose middle was dropped',
+    file: 'src/actors/executor/held-events.ts',
+    search: 'if (isDropped) sender.backlog = [];',
+    replace: '',
+    test: 'test/actors/executor.test.ts',
+    title: 'paused during a burst',
+  },
+  {
     name: 'executor: the step that pause has passed still takes effect',
     file: 'src/actors/owner-turns.ts',
     search: '    running.jobs = [];\n',

@@ -28,7 +28,7 @@ import { TimerPoller } from './owner-timers.ts';
 import { Turns } from './owner-turns.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
 import { refuseDuringDeploy } from './reads.ts';
-import { parseView, splitName } from './record.ts';
+import { parseView, restingStateOf, splitName } from './record.ts';
 import { type Edit, formatName, type StepResult } from './step.ts';
 import { encodeCause } from './step-log.ts';
 import type { ActorStore } from './store.ts';
@@ -305,7 +305,7 @@ export class Owner {
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
     const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
     if (!this.#queue.submit(name, cause, undefined, isRepeat))
-      this.#host.executor.send({ type: 'release', eventId: cause.eventId });
+      this.#host.executor.send({ type: 'release', eventId: cause.eventId, isDropped: true });
   }
 
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
@@ -346,8 +346,10 @@ export class Owner {
     const result = refuseDuringDeploy(this.#host, actor.name, cause, report);
     if (job.cause.type === 'due') actor.dueJobs -= 1;
     if (cause.type === 'recover') this.#invocations.onRecovered();
-    else if (cause.type === 'invocation') executor.send({ type: 'release', eventId: cause.eventId });
-    else if (cause.type === 'timer' && job.fault === null)
+    else if (cause.type === 'invocation') {
+      const isDropped = restingStateOf(before) !== 'active' || !this.#queue.holds(actor.name);
+      executor.send({ type: 'release', eventId: cause.eventId, isDropped });
+    } else if (cause.type === 'timer' && job.fault === null)
       measure?.({
         kind: 'timer',
         actor: actor.name,

@@ -278,6 +278,49 @@ describe('actors take turns', () => {
     expect(steps).toHaveLength(FLOOD_EVENTS + 1);
     expect(steps.indexOf('t/other')).toBeLessThan(500);
   });
+
+  /** An actor whose callback sends the numbers from `context.next` up to `count` in one burst. Each step takes 20 ms. */
+  function counter(count: number) {
+    const taken: number[] = [];
+    const send = fromCallback<{ type: string }, number>(({ input, sendBack }) => {
+      for (let number = input; number < count; number += 1) sendBack({ type: 'NUMBER', number });
+    });
+    const machine = createMachine({
+      id: 't',
+      context: { next: 0 },
+      invoke: { src: send, input: ({ context }) => context.next },
+      on: {
+        NUMBER: { actions: assign({ next: ({ event }) => taken.push(event.number) }) },
+        OTHER: { actions: () => {} },
+      },
+    });
+    const owner = new MemoryOwner([machine], { nowMs: () => taken.length * 20 });
+    owner.begin('t/a', { type: 'create' });
+    return { owner, taken };
+  }
+
+  it('a burst of a callback arrives in order, and a client does not wait for all of it', async () => {
+    const { owner, taken } = counter(700);
+    while (taken.length === 0) await owner.run(1);
+    const answer = await owner.send('t/a', { type: 'OTHER' });
+    expect(taken).toEqual([...Array(700).keys()]);
+    expect((answer.context as { next: number }).next).toBeLessThan(300);
+  });
+
+  it('an actor that is paused during a burst gets no event whose predecessor was dropped', async () => {
+    const { owner, taken } = counter(700);
+    while (taken.length === 0) await owner.run(1);
+    owner.isExecutorHeld = true;
+    const answers = owner.begin('t/a', { type: 'pause' });
+    while (answers.length === 0) await owner.run(1);
+    owner.begin('t/a', { type: 'resume' });
+    await owner.run(10);
+    owner.isExecutorHeld = false;
+    await owner.settle();
+    expect(answers).toMatchObject([{ status: 'paused' }]);
+    expect(taken.filter((number, at) => number > (taken[at - 1] ?? -1) + 1)).toEqual([]);
+    expect(taken.at(-1)).toBe(699);
+  });
 });
 
 it('a planned stop lets running promises finish, and leaves new ones to the next owner', async () => {

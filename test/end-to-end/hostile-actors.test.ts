@@ -21,6 +21,7 @@ const OFFENCES = [
   ['promise-exit', 'it has called process.exit(3)', 'exit', 1],
   ['promise-meddle', 'it has meddled', null, 0],
   ['step-native', HELD, null, 1],
+  ['callback-flood', 'its invocations must send fewer', null, 0],
   ...soakOnly(
     ['promise-signal', KILLED, null, 3] as const,
     ['promise-native', HELD, null, 1] as const,
@@ -31,7 +32,6 @@ const OFFENCES = [
     ['action-loop', HELD, 'loop', 1] as const,
     ['promise-heap', 'it has filled the heap', null, 3] as const,
     ['listener-exit', 'it has called process.exit(3)', 'exit', 6] as const,
-    ['callback-flood', 'its invocations must send fewer', null, 0] as const,
   ),
 ] as const;
 

@@ -83,8 +83,11 @@ export type ShowCall = { readonly name: string; readonly row: ActorRow };
 export type Command =
   /** Runs these steps, or as many as fit in one time slice. The executor answers with a `steps` report. */
   | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
-  /** Frees an invocation's event in the executor, because the step that it triggered has finished. */
-  | { readonly type: 'release'; readonly eventId: number }
+  /**
+   * Frees an invocation's event in the executor, because its job has finished. `isDropped` means that the actor did not
+   * get the event, because it is no longer active or is moving to another process.
+   */
+  | { readonly type: 'release'; readonly eventId: number; readonly isDropped: boolean }
   /** Announces a commit of the actor. `keys` lists its unfinished invocations; `step` is the id of a retained step. */
   | {
       readonly type: 'follow';
