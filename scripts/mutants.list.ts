@@ -1595,6 +1595,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'paused during a burst',
   },
   {
+    name: 'executor: the answers of all actors wait behind a flood of errors',
+    file: 'src/actors/executor/runner.ts',
+    search: "if (report.type === 'notice') this.#addNotice(report);",
+    replace: "if (report.type === 'notice') this.#reports.push(report);",
+    test: 'test/actors/executor.test.ts',
+    title: 'a flood of errors',
+  },
+  {
     name: 'executor: the step that pause has passed still takes effect',
     file: 'src/actors/owner-turns.ts',
     search: '    running.jobs = [];\n',

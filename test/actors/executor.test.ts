@@ -1,12 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, sendTo } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, log, sendTo } from 'xstate';
 import type { Task } from '../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
 import { CulpritSearch } from '../../src/actors/culprit-search.ts';
 import { Executor, launchInProcess } from '../../src/actors/executor/executor.ts';
 import { NO_SANDBOX } from '../../src/actors/executor/ports.ts';
+import type { Report } from '../../src/actors/executor/protocol.ts';
+import { Runner } from '../../src/actors/executor/runner.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../src/actors/owner-attempts.ts';
 import { listInvocations, parseDetails } from '../../src/actors/record.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
@@ -320,6 +322,36 @@ describe('actors take turns', () => {
     expect(answers).toMatchObject([{ status: 'paused' }]);
     expect(taken.filter((number, at) => number > (taken[at - 1] ?? -1) + 1)).toEqual([]);
     expect(taken.at(-1)).toBe(699);
+  });
+
+  it('a flood of errors delays no answer, hides no `log` line, and is counted in the log', () => {
+    const messages: (readonly Report[])[] = [];
+    const machine = createMachine({ id: 't', entry: log('created') });
+    const schedule = new Schedule();
+    const runner = new Runner({
+      types: new ActorTypes([{ name: 't', machine }]),
+      sandbox: NO_SANDBOX,
+      timers: simulatedTimers(schedule, (run) => run()),
+      defer: (run) => void schedule.after(0, run),
+      nowMs: () => 0,
+      wallMs: () => 0,
+      send: (reports) => messages.push(reports),
+    });
+    for (let count = 0; count < 5000; count += 1) runner.reportStray('t/a', 'unhandled rejection');
+    const create = { id: 1, cause: { type: 'create' }, token: '', startByMs: 0, fault: null } as const;
+    const turn = { name: 't/b', epoch: 'e1', row: null, steps: [create] };
+    runner.receive([{ type: 'run', turns: [turn], showsEvents: false }]);
+
+    const [first = []] = messages;
+    expect(first.filter(({ type }) => type === 'steps')).toHaveLength(1);
+    const lines = first.flatMap((report) => (report.type === 'notice' ? [report.text] : []));
+    expect(lines).toEqual([
+      ...Array(1000).fill('t a: unhandled rejection'),
+      't b: created',
+      'left out 4000 more errors, because actors cause more than 1000 at a time',
+    ]);
+    while (schedule.runNext(1000));
+    expect(messages).toHaveLength(1);
   });
 });
 

@@ -20,8 +20,10 @@ const TURN_MS = 10;
 const BATCH_MS = 25;
 /** The maximum number of reports per message, so that one large message does not block the node. */
 const MAX_REPORTS = 1000;
-/** The maximum number of lines from XState's `log` action per message to the node. Further lines are dropped. */
-const MAX_LOG_LINES = 1000;
+/** The maximum number of notices of one kind per message to the node. Further ones are only counted. */
+const MAX_NOTICES = 1000;
+
+type NoticeReport = Extract<Report, { type: 'notice' }>;
 
 /** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
 export class Runner {
@@ -32,7 +34,9 @@ export class Runner {
   readonly #retained = new TransientMap<number, StepResult>();
   #tasks: { readonly actor: string; run(): void }[] = [];
   #reports: Report[] = [];
-  #logLines = 0;
+  /** Notices wait apart from the other reports, so that a flood of them delays no step. */
+  readonly #notices: NoticeReport[] = [];
+  readonly #noticeCounts = new Map<NoticeReport['kind'], number>();
   #isDue = false;
   #isClosed = false;
 
@@ -203,15 +207,33 @@ export class Runner {
   }
 
   readonly #log: StepContext['log'] = (name, text) => {
-    this.#logLines += 1;
-    if (this.#logLines > MAX_LOG_LINES) return;
     this.#report({ type: 'notice', kind: 'actor log', text: `${formatName(name)}: ${text}` });
   };
 
   #report(report: Report): void {
     if (this.#isClosed) return;
-    this.#reports.push(report);
+    if (report.type === 'notice') this.#addNotice(report);
+    else this.#reports.push(report);
     this.#flushSoon();
+  }
+
+  #addNotice(notice: NoticeReport): void {
+    const count = (this.#noticeCounts.get(notice.kind) ?? 0) + 1;
+    this.#noticeCounts.set(notice.kind, count);
+    if (count <= MAX_NOTICES) this.#notices.push(notice);
+  }
+
+  /** Removes and returns the waiting notices, with one more for each kind that has exceeded `MAX_NOTICES`. */
+  #takeNotices(): NoticeReport[] {
+    const notices = this.#notices.splice(0);
+    for (const [kind, count] of this.#noticeCounts) {
+      if (count <= MAX_NOTICES) continue;
+      const what = kind === 'actor log' ? 'lines of `log`' : 'errors';
+      const text = `left out ${count - MAX_NOTICES} more ${what}, because actors cause more than ${MAX_NOTICES} at a time`;
+      notices.push({ type: 'notice', kind, text });
+    }
+    this.#noticeCounts.clear();
+    return notices;
   }
 
   #flushSoon(): void {
@@ -228,8 +250,8 @@ export class Runner {
   /** Sends the reports, and then runs the queued calls into invocations. Reports go first because calls may be slow. */
   #flush(): void {
     if (this.#isClosed) return;
-    this.#logLines = 0;
-    if (this.#reports.length > 0) this.#host.send(this.#reports.splice(0, MAX_REPORTS));
+    const reports = [...this.#takeNotices(), ...this.#reports.splice(0, MAX_REPORTS)];
+    if (reports.length > 0) this.#host.send(reports);
     this.#runTasks();
     if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
   }
