@@ -45,6 +45,8 @@ export type LoadedActor = {
   stepMs: number;
   /** The number of this actor's jobs that are loading, queued, or waiting to be committed. */
   jobs: number;
+  /** The number of this actor's jobs that are loading. */
+  loads: number;
   /** The number of queued jobs that will fire one of this actor's timers. */
   dueJobs: number;
   /** The number of uncommitted writes to this actor's row. */
@@ -134,19 +136,31 @@ export class JobQueue {
     job.isRepeat = isRepeat;
     if (request?.plain?.refusalKey != null)
       request.storedResult = this.#store.findRefusal?.(name, request.plain.refusalKey) ?? null;
+    // A burst of events needs the row only once. An event must not pass a job that is still loading.
+    if (cause.type === 'invocation' && actor.row !== undefined && actor.loads === 0) {
+      this.#enqueue(job);
+      return true;
+    }
+    actor.loads += 1;
     this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
+      actor.loads -= 1;
       if (actor.row === undefined) {
         actor.row = row;
         actor.index = index;
       }
       if (request !== undefined) request.storedResult ??= storedResult;
-      if (actor.row?.dueMs != null)
-        this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
-      if (cause.type === 'due') actor.dueJobs += 1;
-      actor.queue.push(job);
-      if (!actor.isScheduled) this.schedule(actor);
+      this.#enqueue(job);
     });
     return true;
+  }
+
+  #enqueue(job: Job): void {
+    const { actor, cause } = job;
+    if (actor.row?.dueMs != null)
+      this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
+    if (cause.type === 'due') actor.dueJobs += 1;
+    actor.queue.push(job);
+    if (!actor.isScheduled) this.schedule(actor);
   }
 
   /** Creates a job without queuing it. The actor stays in memory until the job is passed to `finish`. */
@@ -242,6 +256,7 @@ function createLoadedActor(name: string): LoadedActor {
     latestStepMs: 0,
     stepMs: 0,
     jobs: 0,
+    loads: 0,
     dueJobs: 0,
     writes: 0,
   };

@@ -350,7 +350,23 @@ export class Turns {
     this.#abandonTurn(actor);
     actor.queue.splice(actor.queue.indexOf(job), 1);
     this.#host.complete(job, cause, result);
-    this.#removeJobs(actor, (one) => (one.cause.type === 'invocation' ? {} : null));
+    this.#dropEvents(actor);
+  }
+
+  /** Drops the waiting events of an actor's invocations. It skips `complete`, because there can be 100,000 of them. */
+  #dropEvents(actor: LoadedActor): void {
+    const { queue, attempts, executor } = this.#host;
+    const jobs = actor.queue;
+    const eventIds: number[] = [];
+    actor.queue = jobs.filter(({ cause }) => cause.type !== 'invocation');
+    for (const job of jobs) {
+      const cause = this.#getCause(job);
+      if (cause.type !== 'invocation') continue;
+      eventIds.push(cause.eventId);
+      attempts.finish(job, job.fault === null);
+      queue.finish(job);
+    }
+    if (eventIds.length > 0) executor.send({ type: 'release', eventIds });
   }
 
   /** Ends all jobs of an actor that is moving to another process, so that the handover does not wait for user code. */

@@ -28,7 +28,7 @@ import { TimerPoller } from './owner-timers.ts';
 import { Turns } from './owner-turns.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
 import { refuseDuringDeploy } from './reads.ts';
-import { parseView, restingStateOf, splitName } from './record.ts';
+import { parseView, splitName } from './record.ts';
 import { type Edit, formatName, type StepResult } from './step.ts';
 import { encodeCause } from './step-log.ts';
 import type { ActorStore } from './store.ts';
@@ -283,8 +283,7 @@ export class Owner {
       if (message.type === 'steps') this.#turns.onSteps(message.turns);
       else if (message.type === 'event') this.#submitEvent(message);
       else if (message.type === 'settled') this.#invocations.onSettled(message);
-      else if (message.type === 'fault')
-        this.#queue.submit(message.name, { type: 'suspend', reason: message.reason, stack: message.stack });
+      else if (message.type === 'fault') this.#submitFault(message);
       else this.#recover(message);
     }
   }
@@ -302,10 +301,14 @@ export class Owner {
     return true;
   }
 
+  #submitFault({ name, ...fault }: Extract<ActorReport, { type: 'fault' }>): void {
+    this.#queue.submit(name, { ...fault, type: 'suspend' });
+  }
+
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
     const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
     if (!this.#queue.submit(name, cause, undefined, isRepeat))
-      this.#host.executor.send({ type: 'release', eventId: cause.eventId, isDropped: true });
+      this.#host.executor.send({ type: 'release', eventIds: [cause.eventId] });
   }
 
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
@@ -346,10 +349,8 @@ export class Owner {
     const result = refuseDuringDeploy(this.#host, actor.name, cause, report);
     if (job.cause.type === 'due') actor.dueJobs -= 1;
     if (cause.type === 'recover') this.#invocations.onRecovered();
-    else if (cause.type === 'invocation') {
-      const isDropped = restingStateOf(before) !== 'active' || !this.#queue.holds(actor.name);
-      executor.send({ type: 'release', eventId: cause.eventId, isDropped });
-    } else if (cause.type === 'timer' && job.fault === null)
+    else if (cause.type === 'invocation') executor.send({ type: 'release', eventIds: [cause.eventId] });
+    else if (cause.type === 'timer' && job.fault === null)
       measure?.({
         kind: 'timer',
         actor: actor.name,

@@ -1,6 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, log, sendTo } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  fromCallback,
+  fromPromise,
+  log,
+  sendTo,
+} from 'xstate';
 import type { Task } from '../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { ActorTypes } from '../../src/actors/actor-types.ts';
@@ -281,49 +290,6 @@ describe('actors take turns', () => {
     expect(steps.indexOf('t/other')).toBeLessThan(500);
   });
 
-  /** An actor whose callback sends the numbers from `context.next` up to `count` in one burst. Each step takes 20 ms. */
-  function counter(count: number) {
-    const taken: number[] = [];
-    const send = fromCallback<{ type: string }, number>(({ input, sendBack }) => {
-      for (let number = input; number < count; number += 1) sendBack({ type: 'NUMBER', number });
-    });
-    const machine = createMachine({
-      id: 't',
-      context: { next: 0 },
-      invoke: { src: send, input: ({ context }) => context.next },
-      on: {
-        NUMBER: { actions: assign({ next: ({ event }) => taken.push(event.number) }) },
-        OTHER: { actions: () => {} },
-      },
-    });
-    const owner = new MemoryOwner([machine], { nowMs: () => taken.length * 20 });
-    owner.begin('t/a', { type: 'create' });
-    return { owner, taken };
-  }
-
-  it('a burst of a callback arrives in order, and a client does not wait for all of it', async () => {
-    const { owner, taken } = counter(700);
-    while (taken.length === 0) await owner.run(1);
-    const answer = await owner.send('t/a', { type: 'OTHER' });
-    expect(taken).toEqual([...Array(700).keys()]);
-    expect((answer.context as { next: number }).next).toBeLessThan(300);
-  });
-
-  it('an actor that is paused during a burst gets no event whose predecessor was dropped', async () => {
-    const { owner, taken } = counter(700);
-    while (taken.length === 0) await owner.run(1);
-    owner.isExecutorHeld = true;
-    const answers = owner.begin('t/a', { type: 'pause' });
-    while (answers.length === 0) await owner.run(1);
-    owner.begin('t/a', { type: 'resume' });
-    await owner.run(10);
-    owner.isExecutorHeld = false;
-    await owner.settle();
-    expect(answers).toMatchObject([{ status: 'paused' }]);
-    expect(taken.filter((number, at) => number > (taken[at - 1] ?? -1) + 1)).toEqual([]);
-    expect(taken.at(-1)).toBe(699);
-  });
-
   it('a flood of errors delays no answer, hides no `log` line, and is counted in the log', () => {
     const messages: (readonly Report[])[] = [];
     const machine = createMachine({ id: 't', entry: log('created') });
@@ -352,6 +318,109 @@ describe('actors take turns', () => {
     ]);
     while (schedule.runNext(1000));
     expect(messages).toHaveLength(1);
+  });
+});
+
+describe('a burst of events from an invocation or an action', () => {
+  /** An actor that sends itself numbers in one burst: from a callback after `LISTEN`, or from an action after `ACT`. */
+  function counter(count: number) {
+    const taken: number[] = [];
+    const sendNumbers = (send: (event: AnyEventObject) => void) => {
+      for (let number = 0; number < count; number += 1) send({ type: 'NUMBER', number });
+    };
+    const burst = { src: fromCallback(({ sendBack }) => sendNumbers(sendBack)) };
+    const machine = createMachine({
+      id: 't',
+      context: { taken: 0 },
+      initial: 'idle',
+      on: {
+        NUMBER: { actions: assign({ taken: ({ event }) => taken.push(event.number) }) },
+        ACT: { actions: ({ self }) => queueMicrotask(() => sendNumbers((event) => self.send(event))) },
+        LISTEN: '.listening',
+        PAY: '.paying',
+      },
+      states: {
+        idle: {},
+        listening: { invoke: burst },
+        paying: {
+          invoke: [burst, { src: fromPromise(async () => {}), onDone: 'paid' }],
+          after: { 8: 'late' },
+        },
+        paid: {},
+        late: {},
+      },
+    });
+    const owner = new MemoryOwner([machine]);
+    const start = async (type: string) => {
+      owner.begin('t/a', event(type));
+      while (taken.length === 0) await owner.run(1);
+    };
+    return { owner, taken, start };
+  }
+
+  it('keeps the result of a promise ahead of a timer that falls due later', async () => {
+    const { owner, taken, start } = counter(1500);
+    await start('PAY');
+    await owner.run(200);
+    expect(taken).toEqual([...Array(1500).keys()]);
+    expect(owner.readActor('t/a')).toMatchObject({ value: 'paid' });
+  });
+
+  it('has no gap if the actor is paused and resumed', async () => {
+    const { owner, taken, start } = counter(1000);
+    await start('LISTEN');
+    owner.begin('t/a', { type: 'pause' });
+    await owner.run(1);
+    owner.begin('t/a', { type: 'resume' });
+    await owner.settle();
+    expect(taken.filter((number, at) => number > (taken[at - 1] ?? -1) + 1)).toEqual([]);
+    expect(taken.at(-1)).toBe(999);
+  });
+
+  it('does not reach a new actor of the same name', async () => {
+    const { owner, start } = counter(1000);
+    await start('ACT');
+    owner.begin('t/a', { type: 'remove' });
+    owner.begin('t/a', { type: 'create' });
+    await owner.settle();
+    expect(owner.readActor('t/a')).toMatchObject({ context: { taken: 0 } });
+  });
+
+  it('does not pass a request that is still loading', async () => {
+    const { owner, taken } = counter(10);
+    await owner.create('t/a');
+    owner.isStalled = true;
+    owner.isExecutorHeld = true;
+    owner.begin('t/a', event('ACT'));
+    await owner.run(10);
+    owner.loadMs = 50;
+    owner.begin('t/a', { type: 'pause' });
+    owner.isExecutorHeld = false;
+    await owner.run(100);
+    expect(taken).toEqual([]);
+  });
+
+  it('suspends an actor without invocations if it is too large, and is not sent to the node', async () => {
+    const { owner, taken } = counter(100_001);
+    owner.begin('t/a', event('ACT'));
+    await owner.run(20);
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'error' });
+    expect(owner.notices).toEqual([expect.stringContaining('more than 100000 events that wait')]);
+    expect(taken).toEqual([]);
+  });
+
+  it('no longer counts as waiting once `pause` has dropped it', async () => {
+    const { owner, start } = counter(50_500);
+    await start('LISTEN');
+    owner.isExecutorHeld = true;
+    const answers = owner.begin('t/a', { type: 'pause' });
+    while (answers.length === 0) await owner.run(10);
+    owner.isExecutorHeld = false;
+    owner.begin('t/a', { type: 'resume' });
+    await owner.run(20);
+    owner.isExecutorHeld = true;
+    await owner.run(500);
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'active' });
   });
 });
 

@@ -43,6 +43,8 @@ export class MemoryOwner {
   isStalled = false;
   /** While this is true, the executor reads no commands. */
   isExecutorHeld = false;
+  /** How long the store takes to load an actor. */
+  loadMs = 1;
   types!: ActorTypes;
   #owner: Owner | null = null;
   readonly #schedule = new Schedule();
@@ -236,8 +238,8 @@ export class MemoryOwner {
   }
 
   #storeOf(epoch: number): ActorStore {
-    const later = (run: () => void) =>
-      this.#schedule.after(1, () => (epoch === this.#epoch ? run() : undefined));
+    const later = (run: () => void, ms = 1) =>
+      this.#schedule.after(ms, () => (epoch === this.#epoch ? run() : undefined));
     const reported = new Map<string, ActorRow>();
     const waiting: (readonly [ActorChange, (index: number) => void])[] = [];
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};
@@ -255,7 +257,7 @@ export class MemoryOwner {
         const [index = 0, row = null] = this.rows.get(name) ?? [];
         const storedResult =
           this.#requests.get(`${idempotencyKey?.number} ${idempotencyKey?.clientId}`) ?? null;
-        later(() => done({ row, index, storedResult }));
+        later(() => done({ row, index, storedResult }), this.loadMs);
       },
       commit(changes, done) {
         waiting.push(...changes.map((change) => [change, done] as const));

@@ -83,11 +83,8 @@ export type ShowCall = { readonly name: string; readonly row: ActorRow };
 export type Command =
   /** Runs these steps, or as many as fit in one time slice. The executor answers with a `steps` report. */
   | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
-  /**
-   * Frees an invocation's event in the executor, because its job has finished. `isDropped` means that the actor did not
-   * get the event, because it is no longer active or is moving to another process.
-   */
-  | { readonly type: 'release'; readonly eventId: number; readonly isDropped: boolean }
+  /** Frees events of invocations in the executor, because their jobs have finished or were dropped. */
+  | { readonly type: 'release'; readonly eventIds: readonly number[] }
   /** Announces a commit of the actor. `keys` lists its unfinished invocations; `step` is the id of a retained step. */
   | {
       readonly type: 'follow';
@@ -108,8 +105,11 @@ export type ActorReport =
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
-  /** Asks the node to suspend the actor, because an invocation was interrupted or has sent too many events. */
-  | ({ readonly type: 'fault'; readonly name: string } & Fault)
+  /**
+   * Asks the node to suspend the actor, because an invocation was interrupted or has sent too many events. With
+   * `isCertain`, an actor that has no invocations is suspended too.
+   */
+  | ({ readonly type: 'fault'; readonly name: string; readonly isCertain?: true } & Fault)
   /** An attempt has ended. If `retriedError` is set, the node retries it. Otherwise its result came as an `event`. */
   | {
       readonly type: 'settled';

@@ -9,7 +9,6 @@ import { type Cause, type Fault, formatName, type StepResult, show, step } from 
 import { encodeCause } from '../step-log.ts';
 import { describeError, plainText } from '../values.ts';
 import { Attempts } from './attempts.ts';
-import { HeldEvents } from './held-events.ts';
 import type { RunnerHost } from './ports.ts';
 import type { Command, JobCause, Report, ShowCall, StepOrder, StepReport, Turn } from './protocol.ts';
 import { type ValidateCall, validateField } from './validation.ts';
@@ -18,6 +17,8 @@ import { type ValidateCall, validateField } from './validation.ts';
 const TURN_MS = 10;
 /** The time limit for one batch of steps. After it, the results go to the node so that they can be committed. */
 const BATCH_MS = 25;
+/** The maximum number of waiting events from an actor's own invocations. Beyond this, the actor is suspended. */
+const MAX_EVENTS = 100_000;
 /** The maximum number of reports per message, so that one large message does not block the node. */
 const MAX_REPORTS = 1000;
 /** The maximum number of notices of one kind per message to the node. Further ones are only counted. */
@@ -29,7 +30,10 @@ type NoticeReport = Extract<Report, { type: 'notice' }>;
 export class Runner {
   readonly #host: RunnerHost;
   readonly #attempts: Attempts;
-  readonly #events = new HeldEvents((report) => this.#report(report));
+  /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
+  readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
+  readonly #eventCounts = new TransientMap<string, number>();
+  readonly #flooded = new Set<string>();
   /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
   readonly #retained = new TransientMap<number, StepResult>();
   #tasks: { readonly actor: string; run(): void }[] = [];
@@ -37,6 +41,7 @@ export class Runner {
   /** Notices wait apart from the other reports, so that a flood of them delays no step. */
   readonly #notices: NoticeReport[] = [];
   readonly #noticeCounts = new Map<NoticeReport['kind'], number>();
+  #eventId = 0;
   #isDue = false;
   #isClosed = false;
 
@@ -78,7 +83,7 @@ export class Runner {
 
   #obey(command: Command): void {
     if (command.type === 'run') this.#runBatch(command.turns, command.showsEvents);
-    else if (command.type === 'release') this.#events.release(command);
+    else if (command.type === 'release') for (const eventId of command.eventIds) this.#release(eventId);
     else if (command.type === 'follow') this.#follow(command);
     else if (command.type === 'discard') this.#retained.delete(command.step);
     else if (command.type === 'start') this.#attempts.start(command.attempt);
@@ -203,12 +208,48 @@ export class Runner {
 
   #createContext(epoch: string, token: string): StepContext {
     const { wallMs } = this.#host;
-    return { nowMs: wallMs(), wallMs, epoch, token, log: this.#log, sendLater: this.#events.add };
+    return { nowMs: wallMs(), wallMs, epoch, token, log: this.#log, sendLater: this.#sendLater };
   }
 
   readonly #log: StepContext['log'] = (name, text) => {
     this.#report({ type: 'notice', kind: 'actor log', text: `${formatName(name)}: ${text}` });
   };
+
+  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
+    if (this.#isClosed || this.#flooded.has(name)) return;
+    const count = (this.#eventCounts.get(name) ?? 0) + 1;
+    this.#eventId += 1;
+    this.#events.set(this.#eventId, { name, event });
+    this.#eventCounts.set(name, count);
+    const eventType = typeof event?.type === 'string' ? event.type : null;
+    const cause = { type: 'invocation', from, to, eventId: this.#eventId, eventType, traceparent } as const;
+    // The last event goes behind the fault. So the node releases it, and ends the flood, only after the suspension.
+    if (count > MAX_EVENTS) this.#stopFlood(name);
+    this.#report({ type: 'event', name, cause });
+  };
+
+  /** Has the actor suspended, and drops its unsent events. They would delay the node and the reports of other actors. */
+  #stopFlood(name: string): void {
+    const kept: Report[] = [];
+    for (const report of this.#reports) {
+      if (report.type === 'event' && report.name === name) this.#release(report.cause.eventId);
+      else kept.push(report);
+    }
+    this.#reports = kept;
+    this.#flooded.add(name);
+    const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
+    this.#report({ type: 'fault', name, reason, isCertain: true });
+  }
+
+  #release(eventId: number): void {
+    const { name } = this.#events.get(eventId) ?? {};
+    if (name === undefined) return;
+    this.#events.delete(eventId);
+    const count = (this.#eventCounts.get(name) as number) - 1;
+    if (count > 0) return this.#eventCounts.set(name, count);
+    this.#eventCounts.delete(name);
+    this.#flooded.delete(name);
+  }
 
   #report(report: Report): void {
     if (this.#isClosed) return;
