@@ -13,6 +13,8 @@ import { type Edit, formatName } from './step.ts';
 type InvocationsHost = OwnerHost & {
   epochOf(name: string): string;
   holds(name: string): boolean;
+  /** Whether the actor has jobs that are not committed yet. */
+  isBusy(name: string): boolean;
   submit(name: string, cause: Edit | { readonly type: 'recover' }): void;
 };
 
@@ -237,15 +239,15 @@ export class Invocations {
   /**
    * Stops starting promises for the actors that will move to another process. `isLeaving` replaces any earlier
    * predicate.
-   * @returns whether any promises of those actors are still running
+   * @returns whether any promises of those actors are still running, or have a result that is not committed yet
    */
   windDown(isLeaving: (name: string) => boolean): boolean {
     this.#isLeaving = isLeaving;
     this.#unpark();
-    return this.#listOpen().some(
-      ({ actor, source, phase }) =>
-        source.isPromise && phase !== 'waiting' && phase !== 'ended' && isLeaving(actor.name),
-    );
+    return this.#listOpen().some(({ actor, source, phase }) => {
+      if (!source.isPromise || phase === 'waiting' || !isLeaving(actor.name)) return false;
+      return phase !== 'ended' || this.#host.isBusy(actor.name);
+    });
   }
 
   /**

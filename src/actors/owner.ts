@@ -118,6 +118,7 @@ export class Owner {
       ...host,
       epochOf,
       holds: (name) => queue.holds(name),
+      isBusy: (name) => queue.isBusy(name),
       submit: (name, cause) => queue.submit(name, cause),
     });
     this.#attempts = new StepAttempts(store, queue, {
@@ -219,7 +220,7 @@ export class Owner {
   /**
    * Prepares to hand actors over to another process. Their running promises may finish, but new promises wait for the
    * next owner. `isLeaving` replaces any earlier predicate.
-   * @returns whether any promises of those actors are still running
+   * @returns whether any promises of those actors are still running, or have a result that is not committed yet
    */
   windDown(isLeaving: (name: string) => boolean): boolean {
     return this.#invocations.windDown(isLeaving);

@@ -436,6 +436,18 @@ it('a planned stop lets running promises finish, and leaves new ones to the next
   expect(calls.map(({ key }) => key.slice(0, 3))).toEqual(['t/a', 't/b']);
 });
 
+it('a planned stop waits until the result of a promise is committed', async () => {
+  const { owner, calls } = shop();
+  await owner.send('t/a', { type: 'PAY' });
+  owner.isExecutorHeld = true;
+  calls[0]?.end();
+  await owner.run(20);
+  expect(owner.windDown()).toBe(true);
+  owner.isExecutorHeld = false;
+  await owner.settle();
+  expect([owner.windDown(), owner.readActor('t/a')?.value]).toEqual([false, 'paid']);
+});
+
 describe('a step that ends each of its owners', () => {
   /** Actors whose timer, or whose message, ends the owner if they are named `bad`. */
   function deadly() {
