@@ -95,8 +95,15 @@ export type Edit =
   | { readonly type: 'expire'; readonly index: number }
   /** Saves the updated attempt counters of invocations. The map is keyed by invocation key. */
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
-  /** Suspends an actor if it still has invocations. With `isCertain`, an active actor without any is suspended too. */
-  | ({ readonly type: 'suspend'; readonly isCertain?: true } & Fault);
+  | ({ readonly type: 'suspend' } & Suspension);
+
+/** A fault outside a step. By default, it suspends the actor only if the actor still has invocations. */
+export type Suspension = Fault & {
+  /** If set, an active actor without invocations is suspended too. */
+  readonly isCertain?: true;
+  /** The key of the invocation at fault. If set, the actor is suspended only if it still has that invocation. */
+  readonly invocation?: string;
+};
 
 /** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
 export type Fault = { readonly reason: string; readonly stack?: string | undefined };
@@ -664,7 +671,8 @@ export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'ex
   const details = parseDetails(row);
   if (details.suspended !== undefined || details.isPaused) return {};
   if (edit.type === 'suspend') {
-    const { reason, stack, isCertain } = edit;
+    const { reason, stack, isCertain, invocation } = edit;
+    if (invocation !== undefined && !listInvocations(row).some(({ key }) => key === invocation)) return {};
     if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return {};
     return { ...suspend(row, reason, stack), failure: { text: reason, isUnreadable: false, stack } };
   }

@@ -323,7 +323,11 @@ describe('actors take turns', () => {
 
 describe('a burst of events from an invocation or an action', () => {
   /** An actor that sends itself numbers in one burst: from a callback after `LISTEN`, or from an action after `ACT`. */
-  function counter(count: number) {
+  function counter(firstCount: number) {
+    let count = firstCount;
+    const setCount = (next: number) => {
+      count = next;
+    };
     const taken: number[] = [];
     const sendNumbers = (send: (event: AnyEventObject) => void) => {
       for (let number = 0; number < count; number += 1) send({ type: 'NUMBER', number });
@@ -355,7 +359,7 @@ describe('a burst of events from an invocation or an action', () => {
       owner.begin('t/a', event(type));
       while (taken.length === 0) await owner.run(1);
     };
-    return { owner, taken, start };
+    return { owner, taken, start, setCount };
   }
 
   it('keeps the result of a promise ahead of a timer that falls due later', async () => {
@@ -409,6 +413,16 @@ describe('a burst of events from an invocation or an action', () => {
     expect(taken).toEqual([]);
   });
 
+  it('is heard again after the flood of an action and `retry`', async () => {
+    const { owner, taken, setCount } = counter(100_001);
+    await owner.ask('t/a', event('ACT'));
+    await owner.ask('t/a', { type: 'retry' });
+    setCount(2);
+    await owner.ask('t/a', event('ACT'));
+    await owner.settle();
+    expect(taken).toEqual([0, 1]);
+  });
+
   it('no longer counts as waiting once `pause` has dropped it', async () => {
     const { owner, start } = counter(50_500);
     await start('LISTEN');
@@ -421,6 +435,75 @@ describe('a burst of events from an invocation or an action', () => {
     owner.isExecutorHeld = true;
     await owner.run(500);
     expect(owner.readActor('t/a')).toMatchObject({ status: 'active' });
+  });
+});
+
+describe('a flood from a callback', () => {
+  /** An actor with a callback and a promise. The test sends the events of the first attempt, and ends the promise. */
+  async function listener() {
+    const taken: number[] = [];
+    const senders: ((event: AnyEventObject) => void)[] = [];
+    const ends: (() => void)[] = [];
+    const machine = createMachine({
+      id: 't',
+      initial: 'idle',
+      on: {
+        NUMBER: { actions: assign({ taken: ({ event }) => taken.push(event.number) }) },
+        LISTEN: '.listening',
+        LEAVE: '.idle',
+      },
+      states: {
+        idle: { invoke: { src: fromCallback(() => {}) } },
+        listening: {
+          invoke: [
+            { src: fromCallback(({ sendBack }) => void senders.push(sendBack)) },
+            { src: fromPromise(() => new Promise<void>((end) => ends.push(end))), onDone: 'paid' },
+          ],
+        },
+        paid: {},
+      },
+    });
+    const owner = new MemoryOwner([machine]);
+    await owner.send('t/a', { type: 'LISTEN' });
+    const send = (count: number) => {
+      for (let number = 0; number < count; number += 1) senders[0]?.({ type: 'NUMBER', number });
+    };
+    return { owner, taken, ends, send };
+  }
+
+  it.each([
+    ['has left the invoking state', [event('LEAVE')]],
+    ['is a new one of the same name', [{ type: 'remove' }, { type: 'create' }]],
+  ])('does not suspend an actor that %s', async (_, operations) => {
+    const { owner, send } = await listener();
+    for (const operation of operations) owner.begin('t/a', operation);
+    send(100_001);
+    await owner.settle();
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'active', value: 'idle' });
+  });
+
+  it('does not drop the result of a promise that ended before it', async () => {
+    const { owner, ends, send } = await listener();
+    ends[0]?.();
+    await new Promise(setImmediate);
+    send(100_001);
+    await owner.settle();
+    expect(owner.readActor('t/a')).toMatchObject({ status: 'active', value: 'paid' });
+  });
+
+  it('is not heard again if `retry` comes before the suspension is committed', async () => {
+    const { owner, taken, send } = await listener();
+    owner.isStalled = true;
+    send(100_001);
+    await owner.run(20);
+    const answers = owner.begin('t/a', { type: 'retry' });
+    await owner.run(20);
+    send(3);
+    await owner.run(20);
+    owner.isStalled = false;
+    await owner.settle();
+    expect(answers).toMatchObject([{ status: 'active' }]);
+    expect(taken).toEqual([]);
   });
 });
 

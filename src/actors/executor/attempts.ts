@@ -38,6 +38,8 @@ type Attempt = {
   /** The outcome of the attempt, or undefined while it is running. */
   outcome?: AttemptOutcome;
   error?: unknown;
+  /** Set once the attempt has sent too many events. Its further events are dropped. */
+  isMuted?: true;
 };
 
 const MAX_ERROR_LENGTH = 500;
@@ -108,6 +110,12 @@ export class Attempts {
     });
   }
 
+  /** Drops all further events of an invocation's running attempt, so that the actor gets none after a gap. */
+  mute(name: string, key: string): void {
+    const attempt = this.#actors.get(name)?.running.get(key);
+    if (attempt !== undefined) attempt.isMuted = true;
+  }
+
   /** Stops all attempts, including those that are queued and have not started yet. */
   close(): void {
     for (const [id, attempt] of this.#attempts) {
@@ -136,6 +144,7 @@ export class Attempts {
     const { types, timers } = this.#host;
     const context = this.#host.createContext(order.epoch, order.token);
     const sendLater: StepContext['sendLater'] = (sender, from, to, event) => {
+      if (attempt.isMuted) return;
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
       if (isOwn && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });

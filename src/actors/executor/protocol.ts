@@ -3,7 +3,7 @@ import type { AttemptOutcome } from '../actor-monitor.ts';
 import type { Address } from '../live-actor.ts';
 import type { ChildRecord, Invocation } from '../record.ts';
 import type { Source } from '../sources.ts';
-import type { Cause, Fault, StepResult } from '../step.ts';
+import type { Cause, Fault, StepResult, Suspension } from '../step.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data
@@ -105,11 +105,8 @@ export type ActorReport =
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
-  /**
-   * Asks the node to suspend the actor, because an invocation was interrupted or has sent too many events. With
-   * `isCertain`, an actor that has no invocations is suspended too.
-   */
-  | ({ readonly type: 'fault'; readonly name: string; readonly isCertain?: true } & Fault)
+  /** Asks the node to suspend the actor, because its code was interrupted or has sent too many events. */
+  | ({ readonly type: 'fault'; readonly name: string } & Suspension)
   /** An attempt has ended. If `retriedError` is set, the node retries it. Otherwise its result came as an `event`. */
   | {
       readonly type: 'settled';

@@ -33,7 +33,8 @@ export class Runner {
   /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
   readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
   readonly #eventCounts = new TransientMap<string, number>();
-  readonly #flooded = new Set<string>();
+  /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
+  readonly #actionFloods = new Map<string, number>();
   /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
   readonly #retained = new TransientMap<number, StepResult>();
   #tasks: { readonly actor: string; run(): void }[] = [];
@@ -216,39 +217,55 @@ export class Runner {
   };
 
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, traceparent) => {
-    if (this.#isClosed || this.#flooded.has(name)) return;
-    const count = (this.#eventCounts.get(name) ?? 0) + 1;
+    if (this.#isClosed || (from === null && this.#actionFloods.has(name))) return;
+    if ((this.#eventCounts.get(name) ?? 0) >= MAX_EVENTS) {
+      this.#stopFlood(name, from);
+      if (from !== null) return;
+      // This event goes behind the fault. So the node releases it, and ends the flood, only after the suspension.
+      this.#actionFloods.set(name, this.#eventId + 1);
+    }
     this.#eventId += 1;
     this.#events.set(this.#eventId, { name, event });
-    this.#eventCounts.set(name, count);
+    this.#eventCounts.set(name, (this.#eventCounts.get(name) ?? 0) + 1);
     const eventType = typeof event?.type === 'string' ? event.type : null;
     const cause = { type: 'invocation', from, to, eventId: this.#eventId, eventType, traceparent } as const;
-    // The last event goes behind the fault. So the node releases it, and ends the flood, only after the suspension.
-    if (count > MAX_EVENTS) this.#stopFlood(name);
     this.#report({ type: 'event', name, cause });
   };
 
-  /** Has the actor suspended, and drops its unsent events. They would delay the node and the reports of other actors. */
-  #stopFlood(name: string): void {
+  /**
+   * Has the actor suspended, and drops the sender's unsent events, which would delay the node and other actors.
+   * @param from the key of the sending invocation, or null for the actor's actions
+   */
+  #stopFlood(name: string, from: string | null): void {
     const kept: Report[] = [];
+    const droppedIds: number[] = [];
     for (const report of this.#reports) {
-      if (report.type === 'event' && report.name === name) this.#release(report.cause.eventId);
+      const isDropped = report.type === 'event' && report.name === name && report.cause.from === from;
+      if (isDropped) droppedIds.push(report.cause.eventId);
       else kept.push(report);
     }
-    this.#reports = kept;
-    this.#flooded.add(name);
     const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
-    this.#report({ type: 'fault', name, reason, isCertain: true });
+    kept.push({
+      type: 'fault',
+      name,
+      reason,
+      ...(from === null ? { isCertain: true } : { invocation: from }),
+    });
+    if (from !== null) this.#attempts.mute(name, from);
+    // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
+    this.#reports = kept;
+    this.#flushSoon();
+    for (const eventId of droppedIds) this.#release(eventId);
   }
 
   #release(eventId: number): void {
     const { name } = this.#events.get(eventId) ?? {};
     if (name === undefined) return;
     this.#events.delete(eventId);
+    if (this.#actionFloods.get(name) === eventId) this.#actionFloods.delete(name);
     const count = (this.#eventCounts.get(name) as number) - 1;
-    if (count > 0) return this.#eventCounts.set(name, count);
-    this.#eventCounts.delete(name);
-    this.#flooded.delete(name);
+    if (count > 0) this.#eventCounts.set(name, count);
+    else this.#eventCounts.delete(name);
   }
 
   #report(report: Report): void {
