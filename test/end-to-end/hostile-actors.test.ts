@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
@@ -80,8 +80,11 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=200`);
     nodes = await ServedCluster.start(ids, ...options);
     vi.unstubAllEnvs();
-    if (store === 'Raft') owner = await leaderOf(nodes.urls);
     await send('bystander/listener', 'LISTEN');
+  });
+  // An election fails only the test in which it happens.
+  beforeEach(async () => {
+    if (store === 'Raft') owner = await leaderOf(nodes.urls);
   });
   afterAll(() => nodes.end());
 
@@ -99,6 +102,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
       expect(error.message).toContain(reason);
       if (top !== null) expect(error.stack).toMatch(new RegExp(`at \\S*${top} .*hostile\\.ts`));
       await send('bystander/other', 'PING');
+      expect(await countOwnerships(), nodes.output(owner).slice(-2000)).toBe(ownerships);
       await expect.poll(() => isAlive(listStarts('listener').at(-1)), PATIENCE).toBe(true);
       expect(await read('bystander/listener')).toMatchObject({
         status: 'active',
