@@ -1,8 +1,9 @@
 import { invariant } from '../assert.ts';
 import { type ChangeMembersOperation, ERROR, type Outcome } from '../operations.ts';
-import type { RaftContext } from './context.ts';
+import type { Progress, RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';
 import { changeMembership, isJoint, isVoter, membersOf } from './membership.ts';
+import { isLost } from './quorum.ts';
 import { isSettled, recoveringMembers } from './recovery.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
@@ -19,7 +20,8 @@ export function rejectionOf(context: RaftContext, change: ChangeMembersOperation
     temporaryRejection(context) ??
     ifIndexRejection(context, change) ??
     changeRejection(context.membership, change) ??
-    learnerRejection(context, change)
+    learnerRejection(context, change) ??
+    majorityRejection(context, change)
   );
 }
 
@@ -109,6 +111,27 @@ function learnerRejection(context: RaftContext, { add }: ChangeMembersOperation)
     );
   }
   return null;
+}
+
+/**
+ * New voters decide as soon as the leader appends them. Without a majority they could not even undo the change, and a
+ * recovering voter could never be readmitted. etcd has the same rule (`--strict-reconfig-check`).
+ */
+function majorityRejection(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+  const next = changeMembership(context.membership, change);
+  if (!isJoint(next)) return null;
+  const absent = next.voters.filter((node) => !canVote(context, node));
+  if (!isLost(absent.length, next.voters.length)) return null;
+  return refuseForNow(
+    `the voters ${list(next.voters)} would have no majority without ${list(absent)}, which must first answer the leader and catch up`,
+  );
+}
+
+/** Whether the leader knows that the node runs and has lost no entries. A `match` of 0 means that it knows nothing. */
+function canVote({ settings, progress }: RaftContext, node: string): boolean {
+  if (node === settings.id) return true;
+  const { active, wasActive, match, recovery } = progress[node] as Progress;
+  return (active || wasActive) && match > 0 && isSettled(recovery);
 }
 
 function latest(memberships: readonly MembershipAt[]): MembershipAt {

@@ -52,6 +52,8 @@ export type Progress = {
   readonly windowBytes: number | null;
   /** The follower has answered since the last check of the quorum. */
   readonly active: boolean;
+  /** The value of `active` at the last check of the quorum. The follower's next answer may still be on its way. */
+  readonly wasActive: boolean;
   /** The follower catches up, and may miss so many more checks of the quorum: see `graceAfterCheck`. */
   readonly grace: number;
   readonly due: Due;

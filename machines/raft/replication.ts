@@ -250,6 +250,7 @@ export function forgetActivity(context: RaftContext): Patch {
   const forget = (before: Progress) => {
     const progress = copyOf(before);
     progress.active = false;
+    progress.wasActive = before.active;
     progress.grace = graceAfterCheck(context, before);
     // The leader gives up the snapshot of a follower that stays silent. When it is back, it says where to continue.
     if (!before.active && progress.grace === 0) progress.snapshot = null;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { RaftContext } from '../../../machines/raft/context.ts';
+import type { Progress, RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { lastIndex, slice } from '../../../machines/raft/log.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
@@ -41,7 +41,7 @@ function isFirst({ term, adminRequests }: RaftContext, { by }: Change | Transfer
 
 /**
  * 4.1 and 4.2.1: one change at a time, after an entry of this term. New voters must be learners that are
- * almost up to date.
+ * almost up to date. A majority of the new voters must be able to vote.
  */
 export function verdictOn(part: Part, context: RaftContext, event: Change): Verdict {
   if (!leads(part) || !isFirst(context, event)) return 'ignored';
@@ -58,9 +58,16 @@ export function verdictOn(part: Part, context: RaftContext, event: Change): Verd
   const isReady = (node: string) => progress[node]?.active && progress[node].match >= needed;
   if (!isNew.every(isReady)) return 11;
   const isSame = (a: readonly string[], b: readonly string[]) => a.join() === b.join();
-  return isSame(next.voters, membership.voters) && isSame(next.learners, membership.learners)
-    ? 'no change'
-    : 'made';
+  if (isSame(next.voters, membership.voters))
+    return isSame(next.learners, membership.learners) ? 'no change' : 'made';
+  const present = next.voters.filter((node) => node === settings.id || isPresent(progress[node]));
+  return 2 * present.length > next.voters.length ? 'made' : 11;
+}
+
+/** Whether a follower has acknowledged an entry, has answered lately, and is not suspected of a loss. */
+function isPresent(known: Progress | undefined): boolean {
+  if (known === undefined || known.match === 0 || !(known.active || known.wasActive)) return false;
+  return known.recovery === null || (known.recovery.incarnation > 0 && known.recovery.since === 0);
 }
 
 function wished(membership: Membership, { add, learners, remove }: Change['change']): Membership {

@@ -492,10 +492,11 @@ function isRoundConfirmed(context: RaftContext): boolean {
 }
 
 /** Thesis 6.2: a leader that a majority has answered continues, and starts to count answers again. */
-function checksItsQuorum({ event, after, from, to }: Seen): void {
+function checksItsQuorum({ before, event, after, from, to }: Seen): void {
   // A leader that starts a transfer at this check keeps its counts.
   if (event.type !== 'quorum.timeout' || !leads(to) || from !== to) return;
-  assert.ok(Object.values(after.context.progress).every(({ active }) => !active));
+  for (const [peer, { active, wasActive }] of Object.entries(after.context.progress))
+    assert.deepEqual([active, wasActive], [false, before.context.progress[peer]?.active]);
 }
 
 /** Thesis 9.6 and 4.2.3: a pre-vote costs nothing but its answer, and a campaign against a live leader not even that. */
