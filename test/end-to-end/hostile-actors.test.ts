@@ -108,7 +108,8 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
         status: 'active',
         invocations: [{ error: null }],
       });
-      expect((await metric('executor_restarts_total')) - restarts).toBeLessThanOrEqual(maxRestarts);
+      const newRestarts = (await metric('executor_restarts_total')) - restarts;
+      expect(newRestarts, nodes.output(owner).slice(-2000)).toBeLessThanOrEqual(maxRestarts);
       expect(await countOwnerships()).toBe(ownerships);
       expect(ids.filter((id) => nodes.hasEnded(id))).toEqual([]);
     },

@@ -112,6 +112,11 @@ export async function share(app: string, browser: Browser): Promise<void> {
  * The history of the failed list is left in the project as failed.test.ts.
  */
 export async function loseNothing(app: string, browser: Browser, store: 'raft' | 'postgres'): Promise<void> {
+  // These hooks run in reverse order, so the nodes have ended by then.
+  onTestFinished(() => {
+    for (const name of ['archive.json', 'failed.test.ts', 'actorum-data'])
+      rmSync(join(app, name), { recursive: true, force: true });
+  });
   const cluster = await startCluster(app, store);
   const [ann, ben] = [await windowOf(browser, cluster.origin), await windowOf(browser, cluster.origin)];
   await add(ann, '<b>milk');
@@ -160,10 +165,6 @@ export async function loseNothing(app: string, browser: Browser, store: 'raft' |
   ]);
   copyFileSync(await download.path(), join(app, 'failed.test.ts'));
   writeFileSync(join(app, 'archive.json'), '[]');
-  onTestFinished(() => {
-    for (const name of ['archive.json', 'failed.test.ts', 'actorum-data'])
-      rmSync(join(app, name), { recursive: true, force: true });
-  });
   await operator.getByRole('button', { name: 'Retry' }).click();
   await operator.locator('[data-now="empty"]').waitFor();
   await add(second, 'OIL');
