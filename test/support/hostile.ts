@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createMachine, fromCallback, fromPromise } from 'xstate';
-import { NOTES_FD, WATCHDOG_FD } from '../../src/server/executor/messages.ts';
+import { NOTES_FD, PINGS_FD, WATCHDOG_FD } from '../../src/server/executor/messages.ts';
 
 /** A machine that commits each offence that must harm no other actor. */
 
@@ -43,7 +43,7 @@ function rejectFatally(): void {
 /** Misuses the executor's channels to its node, and then fails in an ordinary way. */
 async function meddle(): Promise<void> {
   process.disconnect();
-  for (const fd of [WATCHDOG_FD, NOTES_FD]) writeSync(fd, '{ no JSON\n5\n');
+  for (const fd of [WATCHDOG_FD, NOTES_FD, PINGS_FD]) writeSync(fd, '{ no JSON\n5\n');
   await sleep(20);
   throw new Error('it has meddled');
 }

@@ -58,7 +58,7 @@ export function currentTask(): Task | undefined {
 /**
  * Starts the watchdog thread, which interrupts steps that run too long. Does nothing if the watchdog is already
  * running, if this is not the main thread, or if a bundler has left out the watchdog's file.
- * @param supervision the socket to the node and the executor timeout. Set only in an executor process
+ * @param supervision the sockets to the node and the executor timeout. Set only in an executor process
  */
 export function startWatchdog(supervision: WatchdogData['supervision'] = null): void {
   if (watchdog !== null || !isMainThread) return;

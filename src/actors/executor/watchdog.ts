@@ -15,8 +15,12 @@ export type WatchdogData = {
   readonly memory: SharedArrayBuffer;
   /** The port on which the watchdog posts the stack trace of each interrupted step. */
   readonly stacks: MessagePort;
-  /** The socket to the node, and how long a task may block the main thread. Null if this is no executor process. */
-  readonly supervision: { readonly fd: number; readonly timeoutMs: number } | null;
+  /** The sockets to the node, and how long a task may block the main thread. Null if this is no executor process. */
+  readonly supervision: {
+    readonly pingsFd: number;
+    readonly answersFd: number;
+    readonly timeoutMs: number;
+  } | null;
 };
 
 /** The watchdog's final message to the node, which says why it kills the executor. It is sent as one line of JSON. */
@@ -36,7 +40,8 @@ const MAX_FRAMES = 30;
 
 const { memory, stacks, supervision } = workerData as WatchdogData;
 const board = new TaskBoard(memory);
-const node = supervision && new Socket({ fd: supervision.fd });
+const pings = supervision && new Socket({ fd: supervision.pingsFd });
+const answers = supervision && new Socket({ fd: supervision.answersFd });
 
 /** The running step, and how long it has run. */
 let step = { number: 0, ms: 0 };
@@ -174,7 +179,7 @@ function watchNode(elapsedMs: number, timeoutMs: number): void {
 }
 
 function end(words: LastWords): void {
-  node?.write(`${JSON.stringify(words)}\n`, killProcess);
+  answers?.write(`${JSON.stringify(words)}\n`, killProcess);
 }
 
 /** Kills this process and all child processes that it has started. */
@@ -182,11 +187,11 @@ function killProcess(): void {
   process.kill(process.platform === 'win32' ? process.pid : -process.pid, 'SIGKILL');
 }
 
-node?.on('data', () => {
+pings?.on('data', () => {
   silentMs = 0;
-  node.write('\n');
+  answers?.write('\n');
 });
-node?.on('close', killProcess).on('error', killProcess);
+for (const socket of [pings, answers]) socket?.on('close', killProcess).on('error', killProcess);
 
 for (;;) {
   const beganMs = monotonicMs();

@@ -13,6 +13,7 @@ import {
   IDLE,
   NOTES_FD,
   type Note,
+  PINGS_FD,
   parseLabel,
   type ToExecutor,
   WATCHDOG_FD,
@@ -48,7 +49,7 @@ export class ExecutorProcess implements Link {
     this.#child = fork(builtModuleFile('executor'), [JSON.stringify(settings)], {
       execArgv: inheritFlags(process.execArgv),
       serialization: 'advanced',
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'pipe'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'pipe', 'pipe'],
       // Use a separate process group: the executor then misses Ctrl-C, and one signal kills all its subprocesses.
       detached: process.platform !== 'win32',
     });
@@ -69,6 +70,8 @@ export class ExecutorProcess implements Link {
     this.#forwardOutput('stderr');
     readLines(this.#socket(WATCHDOG_FD), (lines) => this.#hearWatchdog(lines));
     readLines(this.#socket(NOTES_FD), (lines) => this.#takeNotes(lines));
+    // A ping fails if the process has exited. The `exit` event already reports that.
+    this.#socket(PINGS_FD).on('error', () => {});
   }
 
   get pid(): number | undefined {
@@ -84,7 +87,7 @@ export class ExecutorProcess implements Link {
   }
 
   ping(): void {
-    this.#socket(WATCHDOG_FD).write('\n');
+    this.#socket(PINGS_FD).write('\n');
   }
 
   finish(): void {
@@ -188,7 +191,7 @@ function readLines(stream: Readable, take: (lines: string[]) => void, warn = (_t
   const splitter = createLineSplitter({ limitBytes: MAX_LINE_BYTES, warn });
   stream.on('data', (chunk) => take(splitter.push(chunk).map(({ text }) => text)));
   stream.on('end', () => take(splitter.end().map(({ text }) => text)));
-  // Ignore errors from writing to a process that has exited. The `exit` event already reports that.
+  // Ignore errors that the exit of the process causes. The `exit` event already reports that.
   stream.on('error', () => {});
 }
 

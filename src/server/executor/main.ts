@@ -18,6 +18,7 @@ import {
   type FromExecutor,
   NOTES_FD,
   type Note,
+  PINGS_FD,
   parseLabel,
   type ToExecutor,
   WATCHDOG_FD,
@@ -46,7 +47,7 @@ process.disconnect = ignore;
 process.on('SIGTERM', ignore).on('SIGINT', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
-startWatchdog({ fd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
+startWatchdog({ pingsFd: PINGS_FD, answersFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
 await loadMachines(settings.files)
   .then((machines) => serve(new ActorTypes(machines)))
   .catch((error) => {

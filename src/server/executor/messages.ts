@@ -3,7 +3,7 @@ import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';
 
 /**
- * The channels between a node and its executor process. Commands and reports use Node's IPC channel. Two extra sockets
+ * The channels between a node and its executor process. Commands and reports use Node's IPC channel. Three extra sockets
  * keep working while the executor's main thread is blocked, or is about to crash.
  */
 
@@ -11,6 +11,11 @@ import type { Outline } from './outline.ts';
 export const WATCHDOG_FD = 4;
 /** The file descriptor to which the executor writes each `Note` synchronously, so that notes survive a crash. */
 export const NOTES_FD = 5;
+/**
+ * The file descriptor on which the watchdog receives the node's pings. They have a socket of their own, because Node.js
+ * drops a socket's unread data when a write fails, and a ping fails once the executor has ended.
+ */
+export const PINGS_FD = 6;
 
 /** The settings of the executor process. They are passed as JSON in its only command-line argument. */
 export type ExecutorSettings = {
