@@ -1637,8 +1637,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'executor: a flood drops the events of other invocations',
     file: 'src/actors/executor/runner.ts',
-    search: ' && report.cause.from === from',
-    replace: '',
+    search: 'report.cause.from !== from',
+    replace: 'false',
     test: 'test/actors/executor.test.ts',
     title: 'ended before it',
   },

@@ -343,14 +343,15 @@ export class Turns {
 
   /** Runs a waiting `pause`, `remove` or `suspend` job ahead of the actor's other jobs, even those in the executor. */
   #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
-    const job = actor.queue.find((one) => isOld(one) && STOPPING.includes(one.cause.type));
-    if (job === undefined) return;
-    const { cause, result = {} } = this.#decide(job);
-    if (result.row === undefined) return;
-    this.#abandonTurn(actor);
-    actor.queue.splice(actor.queue.indexOf(job), 1);
-    this.#host.complete(job, cause, result);
-    this.#dropEvents(actor);
+    for (const job of actor.queue) {
+      if (!isOld(job) || !STOPPING.includes(job.cause.type)) continue;
+      const { cause, result = {} } = this.#decide(job);
+      if (result.row === undefined) continue;
+      this.#abandonTurn(actor);
+      actor.queue.splice(actor.queue.indexOf(job), 1);
+      this.#host.complete(job, cause, result);
+      return this.#dropEvents(actor);
+    }
   }
 
   /** Drops the waiting events of an actor's invocations. It skips `complete`, because there can be 100,000 of them. */

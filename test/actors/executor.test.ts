@@ -228,6 +228,16 @@ describe('while the executor is held', () => {
     expect(owner.readActor('t/a')).toMatchObject({ value: 'idle', status: 'paused' });
   });
 
+  it('`pause` also passes an earlier one that changes nothing', async () => {
+    const { owner } = shop();
+    await owner.create('t/a');
+    owner.isExecutorHeld = true;
+    owner.begin('t/a', event('PAY'));
+    owner.begin('t/a', { type: 'pause', ifIndex: 999 });
+    await owner.run(10);
+    expect(await owner.ask('t/a', { type: 'pause' })).toMatchObject({ status: 'paused' });
+  });
+
   it('no request starts after its client has stopped waiting', async () => {
     const { owner, steps } = shop();
     owner.isExecutorHeld = true;
@@ -482,13 +492,15 @@ describe('a flood from a callback', () => {
     expect(owner.readActor('t/a')).toMatchObject({ status: 'active', value: 'idle' });
   });
 
-  it('does not drop the result of a promise that ended before it', async () => {
-    const { owner, ends, send } = await listener();
+  it('drops neither the result of a promise that ended before it, nor the events before that', async () => {
+    const { owner, taken, ends, send } = await listener();
+    send(10);
     ends[0]?.();
     await new Promise(setImmediate);
     send(100_001);
     await owner.settle();
     expect(owner.readActor('t/a')).toMatchObject({ status: 'active', value: 'paid' });
+    expect(taken).toHaveLength(10);
   });
 
   it('is not heard again if `retry` comes before the suspension is committed', async () => {

@@ -24,6 +24,7 @@ const MAX_REPORTS = 1000;
 /** The maximum number of notices of one kind per message to the node. Further ones are only counted. */
 const MAX_NOTICES = 1000;
 
+type EventReport = Extract<Report, { type: 'event' }>;
 type NoticeReport = Extract<Report, { type: 'notice' }>;
 
 /** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
@@ -237,11 +238,16 @@ export class Runner {
    * @param from the key of the sending invocation, or null for the actor's actions
    */
   #stopFlood(name: string, from: string | null): void {
-    const kept: Report[] = [];
+    const isForActor = (report: Report): report is EventReport =>
+      report.type === 'event' && report.name === name;
+    // Another sender's event may stop the invocation, and then nothing is suspended. So keep all events before it.
+    const lastOther = this.#reports.findLastIndex(
+      (report) => isForActor(report) && report.cause.from !== from,
+    );
+    const kept = this.#reports.slice(0, lastOther + 1);
     const droppedIds: number[] = [];
-    for (const report of this.#reports) {
-      const isDropped = report.type === 'event' && report.name === name && report.cause.from === from;
-      if (isDropped) droppedIds.push(report.cause.eventId);
+    for (const report of this.#reports.slice(lastOther + 1)) {
+      if (isForActor(report)) droppedIds.push(report.cause.eventId);
       else kept.push(report);
     }
     const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
