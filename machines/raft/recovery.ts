@@ -173,9 +173,9 @@ export function recoveringMembers(context: RaftContext): readonly string[] {
 /** What a message to the follower says about its recovery; null for nothing. */
 export function noticeFor(
   commitIndex: number,
-  progress: Progress | undefined,
+  progress: Progress,
 ): Pick<AppendRequest, 'match' | 'readmits'> | null {
-  if (progress === undefined || isSettled(progress.recovery)) return null;
+  if (isSettled(progress.recovery)) return null;
   const { incarnation } = progress.recovery;
   if (incarnation === 0) return { match: progress.match };
   return counts(commitIndex, progress) ? { readmits: incarnation } : null;

@@ -311,7 +311,8 @@ export function sendAppends(context: RaftContext): readonly RaftEffect[] {
       commitIndex,
       round,
     } as const;
-    const notice = noticeFor(commitIndex, progress[to]);
+    // A voter that has just been removed gets this last message, but has no progress.
+    const notice = Object.hasOwn(progress, to) ? noticeFor(commitIndex, progress[to] as Progress) : null;
     effects.push({ type: 'send', to, message: notice === null ? message : { ...message, ...notice } });
   }
   return effects;

@@ -295,7 +295,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   // free port instead, because other workers look up its address in the database.
   const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
-  const listen = given.listen ?? members[id] ?? usual;
+  const listen = given.listen ?? given.cluster?.[id] ?? usual;
   const isOpen = checkExposure(given, listen, formatOption);
   const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', readText);
   const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };

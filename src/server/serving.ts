@@ -366,7 +366,7 @@ async function openTransport(
     }
   };
   const known = { ...readSavedInvitation(dataDir)?.addresses, ...peers };
-  const address = members[options.id];
+  const address = Object.hasOwn(members, options.id) ? members[options.id] : undefined;
   const open = (listenAddress: string) =>
     openTcp({
       ...options,

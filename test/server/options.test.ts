@@ -83,3 +83,10 @@ test('startNode refuses another runtime than Node.js', async () => {
   const started = startNode({}).finally(() => Reflect.deleteProperty(process.versions, 'bun'));
   await expect(started).rejects.toThrow('a node needs Node.js, and this is bun 1.3.0; start it with');
 });
+
+test('a single node may be named like a property of every object', async () => {
+  const node = await startNode({ id: 'constructor', dataDir: join(folder, 'named'), http: '127.0.0.1:0' });
+  const members = await (await fetch(`${node.url}/members`)).json();
+  await node.stop();
+  expect(members).toMatchObject({ voters: ['constructor'] });
+});

@@ -26,7 +26,7 @@ import {
   sent,
   servingLeader,
 } from '../../../support/raft-chart.ts';
-import { partition } from '../../../support/raft-network.ts';
+import { partition, RaftNetwork } from '../../../support/raft-network.ts';
 
 /** A leader of `abc` with the learner `d`, which has acknowledged nothing yet. */
 function teacher(): RaftChart {
@@ -145,6 +145,14 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     chart.hear(accepted({ from: 'd', term: 1, index: 3 }));
     expect(told(chart.step(changeRequest(chart, { add: ['d'] })))).toEqual([]);
   });
+});
+
+it.each(['constructor', '__proto__'])('a voter named %s can be removed', (name) => {
+  const all = new RaftNetwork(['a', 'b', name]);
+  all.elect('a');
+  ask(all, 'a', { remove: [name] });
+  all.settle();
+  expect(formatMembership(all.node(name).context.membership)).toBe('ab');
 });
 
 describe('Thesis 4.2.2: a leader that removes itself', () => {
