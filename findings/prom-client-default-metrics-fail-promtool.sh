@@ -2,7 +2,7 @@
 # The default metrics of prom-client 15.1.3 do not pass `promtool check metrics` (Prometheus 2.42.0, which must be installed).
 # Three gauges have the suffix of counters. Seen: exit status 3, and for nodejs_active_handles_total,
 # nodejs_active_requests_total and nodejs_active_resources_total: non-counter metrics should not have "_total" suffix.
-# src/server/metrics.ts removes them.
+# src/server/routes/metrics.ts removes them.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -2,7 +2,7 @@
 # After collectDefaultMetrics({ register }), prom-client 15.1.3 keeps that registry in memory for the life of the process,
 # with all that its other metrics refer to. Its observer of garbage collections cannot be stopped.
 # Seen on Node 20.20.2: "plain: freed", "default metrics: kept".
-# src/server/metrics.ts collects the default metrics once, in a registry of their own.
+# src/server/routes/metrics.ts collects the default metrics once, in a registry of their own.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -71,7 +71,7 @@ type OfActor = { readonly actor: string; readonly id: string };
 
 /**
  * A request that changes a durable actor. It enters no log: the owner of the actor carries it out, and commits the result.
- * Events and inputs are encoded by `src/actors/values.ts`; JSON is such a text.
+ * Events and inputs are encoded by `src/actors/model/values.ts`; JSON is such a text.
  */
 export type ActorOperation = Change &
   OfActor & {

@@ -28,3 +28,8 @@ const WITH_LOG: ReadonlySet<string> = new Set<Workload>([
 export function hasLog(workload: string): boolean {
   return WITH_LOG.has(workload);
 }
+
+/** Whether a handler serves this workload (docs/handlers.md). The key-value stores are part of the node itself. */
+export function hasHandler(workload: Workload): boolean {
+  return workload !== 'lin-kv' && workload !== 'ryw-kv' && workload !== 'lww-kv';
+}

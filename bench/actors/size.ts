@@ -6,7 +6,7 @@ import { createWriteStream, existsSync, mkdirSync, rmSync, statSync } from 'node
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
-import { formatBackup } from '../../src/server/backup-file.ts';
+import { formatBackup } from '../../src/server/routes/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';

@@ -3,7 +3,7 @@ import type { ActorView, IdempotencyKey, Outcome } from '../operations.ts';
 
 /** What the owner of durable actors commits to its store. A store only copies these data, and indexes each row's summary. */
 
-/** A durable actor with its children, between two steps. `src/actors/record.ts` describes the two texts. */
+/** A durable actor with its children, between two steps. `src/actors/model/record.ts` describes the two texts. */
 export type ActorRow = {
   /** What clients see, as JSON: `{"value", "context", "status", "output"}`. */
   readonly view: string;
@@ -29,7 +29,7 @@ export type ActorSummary = {
   readonly value: string;
   readonly status: ActorView['status'];
   readonly version: string;
-  /** Tells which code has computed the actor's indexed fields. See `src/actors/indexes.ts`. */
+  /** Tells which code has computed the actor's indexed fields. See `src/actors/model/indexes.ts`. */
   readonly stamp?: string;
   /** The actor is active, and one of its open invocations has failed and gets another attempt. */
   readonly isRetrying?: boolean;
@@ -58,7 +58,7 @@ export type OutboxMessage = {
   readonly to: string;
   /** The `sessionId` of a child of the receiver; left out for the receiver itself. */
   readonly child?: string;
-  /** The event, encoded by `src/actors/values.ts`. */
+  /** The event, encoded by `src/actors/model/values.ts`. */
   readonly event: string;
   /** The span of the step that has sent it, as in W3C Trace Context. */
   readonly traceparent?: string;

@@ -3,9 +3,9 @@ import type { Json } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
 import type { FieldCondition } from '../protocol/index-entries.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
-import type { ActorTypes } from './actor-types.ts';
 import type { Executor } from './executor/executor.ts';
-import { isActiveIn } from './migration.ts';
+import type { ActorTypes } from './model/actor-types.ts';
+import { isActiveIn } from './model/migration.ts';
 
 /**
  * The actor API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it.

@@ -8,7 +8,7 @@ import { freshSeed } from '../host/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { openRequest, requestJson } from '../host/request-json.ts';
 import { isFields } from '../protocol/values.ts';
-import { type BackupContent, BackupReader } from '../server/backup-file.ts';
+import { type BackupContent, BackupReader } from '../server/routes/backup-file.ts';
 import { syncDirectory } from '../storage/files/journal-file.ts';
 import { counted } from '../util/format.ts';
 import { UsageError, unwritable } from '../util/usage.ts';

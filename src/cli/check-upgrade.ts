@@ -1,11 +1,11 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow } from '../../machines/durable/encoding.ts';
-import { ActorTypes } from '../actors/actor-types.ts';
 import type { Sandbox } from '../actors/executor/ports.ts';
 import { openSandbox } from '../actors/executor/sandbox.ts';
-import { createIdleContext } from '../actors/live-actor.ts';
-import { nameOf, splitName } from '../actors/record.ts';
-import { explainUnknown, type Shown, show } from '../actors/step.ts';
+import { ActorTypes } from '../actors/model/actor-types.ts';
+import { nameOf, splitName } from '../actors/model/record.ts';
+import { createIdleContext } from '../actors/step/live-actor.ts';
+import { explainUnknown, type Shown, show } from '../actors/step/step.ts';
 import { ActorList, type ListedActor } from '../client/actor-list.ts';
 import type { Connection } from '../client/connection.ts';
 import { pagesOf, partOf } from '../client/reads.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { sleep } from '../host/clock.ts';
 import { requestJson } from '../host/request-json.ts';
 import { isToken } from '../host/token.ts';
-import { UNLIMITED } from '../server/authorization.ts';
+import { UNLIMITED } from '../server/http/authorization.ts';
 import type { HostAndPort } from '../transport/sockets.ts';
 import { isUsageError } from '../util/usage.ts';
 import { serveCommand } from './serve.ts';

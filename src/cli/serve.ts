@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../machines/conflict-store/operations.ts';
-import { ActorTypes } from '../actors/actor-types.ts';
+import { ActorTypes } from '../actors/model/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
-import type { Hook } from '../server/authorization.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../server/executor/user-code.ts';
+import type { Hook } from '../server/http/authorization.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../server/options.ts';
 import type { Serving, UserCode } from '../server/running-node.ts';
 import { serve } from '../server/serving.ts';

@@ -1,15 +1,15 @@
 import type { AnyStateMachine } from 'xstate';
+import type { StatePath } from '../protocol/machine-types.ts';
+import { bodyOf } from '../protocol/rich-json.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import type { StatePath } from './machine-types.ts';
 import { CALL_OPTIONS, checkOptionNames } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
 import { inBrief } from './request-failed.ts';
 import type { ActorSnapshot, ExplainedSnapshot } from './snapshots.ts';
-import { bodyOf } from './values.ts';
 
 /** Selects actors as they are stored. All given conditions must hold. */
 export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {

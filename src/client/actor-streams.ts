@@ -1,5 +1,6 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
+import { RICH_JSON } from '../protocol/rich-json.ts';
 import { refusal } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
@@ -7,7 +8,6 @@ import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { eventsFrom, failureOf } from './stream.ts';
-import { RICH_JSON } from './values.ts';
 import { AT_ONCE } from './watch.ts';
 
 /** An actor that a client follows. Each has its own cursor, because a store may count the indexes of each actor apart. */

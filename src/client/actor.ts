@@ -1,10 +1,11 @@
 import { catchError, concatMap, map, type Observable, of, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
+import type { CreateArguments } from '../protocol/machine-types.ts';
+import { bodyOf, RICH_JSON } from '../protocol/rich-json.ts';
 import { abortable, aborts } from './abort.ts';
 import { type Followed, followActor } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import type { CreateArguments } from './machine-types.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
@@ -21,7 +22,6 @@ import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
 import { follow } from './stream.ts';
-import { bodyOf, RICH_JSON } from './values.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
 
 export type SendOptions = ChangeOptions & {

@@ -1,12 +1,12 @@
 import { defer, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
+import type { IdOf, MachineOf, Machines } from '../protocol/machine-types.ts';
 import { aborts } from './abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import type { IdOf, MachineOf, Machines } from './machine-types.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,

@@ -1,6 +1,6 @@
+import type { Machines } from '../protocol/machine-types.ts';
 import { Cluster } from './cluster.ts';
 import { Connection } from './connection.ts';
-import type { Machines } from './machine-types.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
 import { inBrief } from './request-failed.ts';
 

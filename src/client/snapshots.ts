@@ -8,7 +8,7 @@ import type {
   StateValueFrom,
   TagsFrom,
 } from 'xstate';
-import { revive, type Types } from './values.ts';
+import { revive, type Types } from '../protocol/rich-json.ts';
 
 /** A snapshot as nodes send it. */
 export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'context' | 'status' | 'index'> & {

@@ -1,6 +1,6 @@
-import type { BackupRecord } from '../../machines/backup.ts';
 import { type Json, lengthOf } from '../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../machines/operations.ts';
+import type { BackupRecord } from './backup.ts';
 
 /** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */
 

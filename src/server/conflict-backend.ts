@@ -1,12 +1,12 @@
 import type { ActorService } from '../actors/actor-service.ts';
-import { notSupported, unavailable } from '../actors/errors.ts';
+import { notSupported, unavailable } from '../actors/model/errors.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
-import { addConflictRoutes } from './conflict-routes.ts';
-import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
-import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
-import { conflictOperations } from './route-schemas.ts';
+import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
+import { conflictOperations } from './http/route-schemas.ts';
+import { addConflictRoutes } from './routes/conflict-routes.ts';
+import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
+import { addTraceRoute } from './routes/trace-route.ts';
 import type { UserCode } from './running-node.ts';
-import { addTraceRoute } from './trace-route.ts';
 
 const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --workload for those';
 const NO_LEADER = 'the conflict store has no leader: each node accepts writes';

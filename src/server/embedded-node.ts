@@ -2,20 +2,20 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { EventFromLogic } from 'xstate';
 import { encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
-import { ActorTypes } from '../actors/actor-types.ts';
-import { HttpError } from '../actors/errors.ts';
-import type { Replacement } from '../actors/persistence.ts';
-import type { Issue } from '../actors/schemas.ts';
-import type { CreateArguments, MachineOf, Machines } from '../client/machine-types.ts';
+import { ActorTypes } from '../actors/model/actor-types.ts';
+import { HttpError } from '../actors/model/errors.ts';
+import type { Issue } from '../actors/model/schemas.ts';
+import type { Replacement } from '../actors/step/persistence.ts';
 import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
+import type { CreateArguments, MachineOf, Machines } from '../protocol/machine-types.ts';
 import { isUsageError } from '../util/usage.ts';
-import { type ActorCall, callActor } from './actor-calls.ts';
-import type { Caller } from './disclosure.ts';
-import { parseIdempotencyKey, parseIndex } from './headers.ts';
-import type { HttpServer } from './http.ts';
+import type { HttpServer } from './app.ts';
+import type { Caller } from './http/disclosure.ts';
+import { parseIdempotencyKey, parseIndex } from './http/headers.ts';
+import { createFetch } from './http/web-fetch.ts';
 import { loadPolyfills } from './load-machines.ts';
-import { createFetch } from './web-fetch.ts';
+import { type ActorCall, callActor } from './routes/actor-calls.ts';
 
 /** The options for a direct call to an embedded node, such as `send`. Used by `startNode` and `startTestNode`. */
 

@@ -1,10 +1,10 @@
 import { fileURLToPath } from 'node:url';
-import type { Machines } from '../client/machine-types.ts';
 import { hasRealTimers } from '../host/clock.ts';
 import { createLogger, type Logger } from '../host/log.ts';
-import type { Authorize } from './authorization.ts';
+import type { Machines } from '../protocol/machine-types.ts';
 import { bindCalls, buildActorTypes, type EmbeddedNode, explainUsageErrors } from './embedded-node.ts';
 import { runInChildProcess, runInProcess } from './executor/user-code.ts';
+import type { Authorize } from './http/authorization.ts';
 import {
   checkOptions,
   isModulePath,
@@ -15,16 +15,16 @@ import {
 import type { UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
 
-export type { DurableMeta } from '../actors/actor-types.ts';
-export type { Migrated } from '../actors/migration.ts';
-export type { Schemas } from '../actors/schemas.ts';
-export type { SourceOptions } from '../actors/sources.ts';
-export type { StoredClass } from '../actors/values.ts';
-export type { System } from '../client/machine-types.ts';
+export type { DurableMeta } from '../actors/model/actor-types.ts';
+export type { Migrated } from '../actors/model/migration.ts';
+export type { Schemas } from '../actors/model/schemas.ts';
+export type { SourceOptions } from '../actors/model/sources.ts';
+export type { StoredClass } from '../actors/model/values.ts';
 export type { ActorSnapshot } from '../client/snapshots.ts';
+export type { System } from '../protocol/machine-types.ts';
 export type { PostgresPool } from '../stores/postgres/pool.ts';
-export type { AccessRequest, Authorize, Limited, Verdict } from './authorization.ts';
 export { ActorCallFailed, type CallOptions } from './embedded-node.ts';
+export type { AccessRequest, Authorize, Limited, Verdict } from './http/authorization.ts';
 export type { EmbeddedNode, NodeOptions };
 
 /**

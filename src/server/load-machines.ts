@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import { basename, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { MODULE_MACHINES } from '../actors/actor-types.ts';
-import { addPolyfill, POLYFILLS } from '../actors/temporal.ts';
-import { watchMachines } from '../actors/xstate-internals.ts';
+import { MODULE_MACHINES } from '../actors/model/actor-types.ts';
+import { addPolyfill, POLYFILLS } from '../actors/model/temporal.ts';
+import { watchMachines } from '../actors/model/xstate-internals.ts';
 import { loadModule } from '../host/load-module.ts';
 import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
 import { inWords, UsageError } from '../util/usage.ts';

@@ -5,18 +5,18 @@ import * as v from 'valibot';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
-import { STOP_TIMEOUT_MS } from '../actors/ports.ts';
-import { MAX_PROMISES } from '../actors/sources.ts';
-import type { Machines } from '../client/machine-types.ts';
+import { MAX_PROMISES } from '../actors/model/sources.ts';
+import { STOP_TIMEOUT_MS } from '../actors/owner/ports.ts';
 import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { readClientTokens } from '../host/token.ts';
+import type { Machines } from '../protocol/machine-types.ts';
 import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
-import type { Authorize } from './authorization.ts';
+import type { Authorize } from './http/authorization.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {

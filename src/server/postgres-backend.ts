@@ -1,9 +1,9 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
 import { ERROR } from '../../machines/operations.ts';
-import type { Measurement } from '../actors/actor-monitor.ts';
-import { HttpError, unavailable } from '../actors/errors.ts';
-import { nameOf } from '../actors/record.ts';
+import { HttpError, unavailable } from '../actors/model/errors.ts';
+import { nameOf } from '../actors/model/record.ts';
+import type { Measurement } from '../actors/step/actor-monitor.ts';
 import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';
@@ -20,11 +20,11 @@ import { type Topology, Worker } from '../stores/postgres/worker.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
-import { addActorRoutes } from './actor-routes.ts';
-import { addBackupRoutes } from './backup-routes.ts';
-import { addActorMetrics, addPeerMetrics, createMetricHelpers } from './metrics.ts';
+import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
-import { addResource, type OpenBackend, type RouteContext } from './route-context.ts';
+import { addActorRoutes } from './routes/actor-routes.ts';
+import { addBackupRoutes } from './routes/backup-routes.ts';
+import { addActorMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
 import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
 
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */

@@ -1,19 +1,19 @@
 import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
-import { nameOf } from '../actors/record.ts';
+import { nameOf } from '../actors/model/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
-import { addActorRoutes } from './actor-routes.ts';
-import { addBackupRoutes } from './backup-routes.ts';
-import { actorSource, ChangeStreams, keySource } from './change-streams.ts';
-import { isDeletion } from './disclosure.ts';
-import { addKeyRoutes, catchUp, latestIndex, prepareStream } from './key-routes.ts';
-import { addRaftMetrics } from './metrics.ts';
-import { addOperatorRoutes } from './operator-routes.ts';
-import type { OpenBackend } from './route-context.ts';
-import { ENVELOPE_BYTES } from './route-helpers.ts';
-import { addTraceRoute } from './trace-route.ts';
+import { actorSource, ChangeStreams, keySource } from './http/change-streams.ts';
+import { isDeletion } from './http/disclosure.ts';
+import type { OpenBackend } from './http/route-context.ts';
+import { ENVELOPE_BYTES } from './http/route-helpers.ts';
+import { addActorRoutes } from './routes/actor-routes.ts';
+import { addBackupRoutes } from './routes/backup-routes.ts';
+import { addKeyRoutes, catchUp, latestIndex, prepareStream } from './routes/key-routes.ts';
+import { addRaftMetrics } from './routes/metrics.ts';
+import { addOperatorRoutes } from './routes/operator-routes.ts';
+import { addTraceRoute } from './routes/trace-route.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */
 export function raftBackend(node: ServedNode): OpenBackend {

@@ -1,15 +1,15 @@
 import type { Observable } from 'rxjs';
-import type { ActorTypes } from '../actors/actor-types.ts';
 import type { Executor } from '../actors/executor/executor.ts';
-import { splitName } from '../actors/record.ts';
+import type { ActorTypes } from '../actors/model/actor-types.ts';
+import { splitName } from '../actors/model/record.ts';
 import type { Logger } from '../host/log.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
-import { createHook, type Hook } from './authorization.ts';
-import { type HttpServer, openHttp } from './http.ts';
+import { type HttpServer, openHttp } from './app.ts';
+import { createHook, type Hook } from './http/authorization.ts';
+import type { OpenBackend } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
-import type { OpenBackend } from './route-context.ts';
 
 /** Start-up code and types shared by the Raft, PostgreSQL and conflict stores. */
 

@@ -1,5 +1,5 @@
-import type { DirectorySpace } from '../maelstrom/open-disk.ts';
 import type { Notice } from '../protocol/notice.ts';
+import type { DirectorySpace } from '../replica/open-disk.ts';
 import type { DiskUse } from '../storage/files/disk-space.ts';
 import { formatBytes } from '../util/format.ts';
 

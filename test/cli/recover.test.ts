@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Entry } from '../../machines/raft/events.ts';
 import { recoverCluster } from '../../src/cli/recover.ts';
-import { directoryStorage } from '../../src/maelstrom/open-disk.ts';
+import { directoryStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 
 let home: string;

@@ -20,8 +20,8 @@ import {
 } from 'xstate';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
-import { plainText, revive, richText } from '../../src/client/values.ts';
 import { NamedTimers } from '../../src/host/clock.ts';
+import { plainText, revive, richText } from '../../src/protocol/rich-json.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
+import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 import { LARGE_BYTES, type PeerTransport } from '../../src/transport/peer-transport.ts';

@@ -3,7 +3,7 @@
 
 import { expect, it, onTestFinished } from 'vitest';
 import { createMachine, fromCallback } from 'xstate';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { ServeOptions } from '../../src/server/options.ts';

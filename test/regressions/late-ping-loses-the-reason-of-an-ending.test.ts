@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import type { Ending } from '../../machines/durable/executor.machine.ts';
-import { ExecutorProcess } from '../../src/server/executor/child-process.ts';
+import { ExecutorProcess } from '../../src/actors/executor/child-process.ts';
 
 /**
  * Found by the soak. On a busy machine, an actor that held the executor's thread was sometimes suspended only after a

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import * as xstate from 'xstate';
-import { ActorTypes, MODULE_MACHINES } from '../../src/actors/actor-types.ts';
-import { watchMachines } from '../../src/actors/xstate-internals.ts';
+import { ActorTypes, MODULE_MACHINES } from '../../src/actors/model/actor-types.ts';
+import { watchMachines } from '../../src/actors/model/xstate-internals.ts';
 import { accelerate } from '../../src/runtime/accelerate/accelerate.ts';
 
 /**

@@ -10,10 +10,10 @@ import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, setup, waitFor } from 'xstate';
 import { z } from 'zod';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { connect } from '../../src/client/index.ts';
+import { OPERATIONS } from '../../src/server/http/route-schemas.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
-import { OPERATIONS } from '../../src/server/route-schemas.ts';
 import { RaftActors } from '../../src/stores/raft/raft-actors.ts';
 import { ownNodes } from './own-nodes.ts';
 import { startServer } from './test-server.ts';
@@ -254,7 +254,7 @@ describe('the OpenAPI document', () => {
       .map(({ method, url }) => `${method} ${url}`);
     expect(
       routes.filter((route) => !(route in OPERATIONS)),
-      'add them to src/server/route-schemas.ts',
+      'add them to src/server/http/route-schemas.ts',
     ).toEqual([]);
   });
 

@@ -1,4 +1,4 @@
-import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { runInProcess } from '../../src/server/executor/user-code.ts';
 import { DEFAULTS } from '../../src/server/options.ts';
 

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import { volatileStorage } from '../../src/maelstrom/open-disk.ts';
+import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';

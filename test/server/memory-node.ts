@@ -2,7 +2,7 @@ import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Answer } from '../../src/actors/actor-service.ts';
-import { ActorTypes } from '../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { Change } from '../../src/stores/raft/change-history.ts';

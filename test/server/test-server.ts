@@ -1,5 +1,5 @@
 import { createLogger } from '../../src/host/log.ts';
-import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/http.ts';
+import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/app.ts';
 import { raftBackend } from '../../src/server/raft-backend.ts';
 import { MemoryNode } from './memory-node.ts';
 

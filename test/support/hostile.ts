@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createMachine, fromCallback, fromPromise } from 'xstate';
-import { NOTES_FD, PINGS_FD, WATCHDOG_FD } from '../../src/server/executor/messages.ts';
+import { NOTES_FD, PINGS_FD, WATCHDOG_FD } from '../../src/actors/executor/messages.ts';
 
 /** A machine that commits each offence that must harm no other actor. */
 

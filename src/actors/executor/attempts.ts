@@ -1,15 +1,15 @@
 import type { AnyEventObject } from 'xstate';
-import type { AttemptOutcome, TracedAttempt } from '../actor-monitor.ts';
-import type { ActorType } from '../actor-types.ts';
-import { CommittedRefs } from '../committed-refs.ts';
-import type { InvocationResult } from '../environment.ts';
-import { LiveActor, type StepContext } from '../live-actor.ts';
-import { load } from '../persistence.ts';
-import { splitName } from '../record.ts';
-import type { Source } from '../sources.ts';
-import { formatName, type StepResult } from '../step.ts';
-import { describeError } from '../values.ts';
-import * as xstate from '../xstate-internals.ts';
+import type { ActorType } from '../model/actor-types.ts';
+import type { InvocationResult } from '../model/environment.ts';
+import { splitName } from '../model/record.ts';
+import type { Source } from '../model/sources.ts';
+import { describeError } from '../model/values.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
+import { LiveActor, type StepContext } from '../step/live-actor.ts';
+import { load } from '../step/persistence.ts';
+import { formatName, type StepResult } from '../step/step.ts';
+import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerHost } from './ports.ts';
 import type { AttemptOrder, Report } from './protocol.ts';
 

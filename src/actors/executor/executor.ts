@@ -12,7 +12,7 @@ import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { innerFrames } from '../../util/format.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import { formatName } from '../step.ts';
+import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
 import type { ActorReport, Command, Report } from './protocol.ts';
 import { Runner } from './runner.ts';

@@ -1,8 +1,8 @@
 import type { Task } from '../../../machines/durable/executor.machine.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import type { ActorTracer } from '../actor-monitor.ts';
-import type { ActorTypes } from '../actor-types.ts';
-import type { Fault } from '../step.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
+import type { ActorTracer } from '../step/actor-monitor.ts';
+import type { Fault } from '../step/step.ts';
 import type { Report } from './protocol.ts';
 
 /** The dependencies of a `Runner`, the object that runs user code inside the executor. */

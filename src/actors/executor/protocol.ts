@@ -1,9 +1,9 @@
 import type { ActorChange, ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
-import type { AttemptOutcome } from '../actor-monitor.ts';
-import type { Address } from '../live-actor.ts';
-import type { ChildRecord, Invocation } from '../record.ts';
-import type { Source } from '../sources.ts';
-import type { Cause, Fault, StepResult, Suspension } from '../step.ts';
+import type { ChildRecord, Invocation } from '../model/record.ts';
+import type { Source } from '../model/sources.ts';
+import type { AttemptOutcome } from '../step/actor-monitor.ts';
+import type { Address } from '../step/live-actor.ts';
+import type { Cause, Fault, StepResult, Suspension } from '../step/step.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data

@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { isFields } from '../../protocol/values.ts';
-import type { ActorTypes } from '../actor-types.ts';
-import { type Issue, validate, validateEvent } from '../schemas.ts';
-import { Unstorable } from '../values.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
+import { type Issue, validate, validateEvent } from '../model/schemas.ts';
+import { Unstorable } from '../model/values.ts';
 
 /** Validates events and inputs against a machine's schemas. Schemas are user code, so the executor runs it. */
 

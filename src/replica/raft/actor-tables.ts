@@ -1,4 +1,3 @@
-import type { BackupRecord } from '../../../machines/backup.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -8,6 +7,7 @@ import {
 } from '../../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import { measureDelta } from '../../protocol/delta.ts';
 import type { FieldCondition } from '../../protocol/index-entries.ts';
 import {

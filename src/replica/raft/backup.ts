@@ -1,6 +1,6 @@
-import type { BackupRecord } from '../../../machines/backup.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import type { RegisterItem } from '../register-type.ts';
 import { ACTOR_PREFIXES, ACTORS, type ActorTables, toBackupRecords } from './actor-tables.ts';
 import { createRecordEncoder, EXPIRY, loadClientRecord, REQUESTS } from './idempotency.ts';

@@ -1,6 +1,6 @@
-import type { BackupRecord } from '../../../machines/backup.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../machines/operations.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import {
   buildReusedKeyError,
   decodeResult,

@@ -1,4 +1,3 @@
-import type { BackupRecord } from '../../../machines/backup.ts';
 import type {
   ActorChange,
   MailboxCounts,
@@ -6,6 +5,7 @@ import type {
   OutboxMessage,
 } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { sortable } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';

@@ -3,16 +3,7 @@ import inspector, { Session } from 'node:inspector';
 import { createRequire } from 'node:module';
 import { isAbsolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ActorTracer } from '../../actors/actor-monitor.ts';
-import { ActorTypes } from '../../actors/actor-types.ts';
-import { Runner } from '../../actors/executor/runner.ts';
-import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
-import { tuneHeap } from '../../host/heap.ts';
-import { isUsageError } from '../../util/usage.ts';
-import { loadMachines } from '../load-machines.ts';
-import { createServerCalls } from './calls.ts';
-import { decodeCommand, encodeReport } from './encoding.ts';
+import { decodeCommand, encodeReport } from '../../actors/executor/encoding.ts';
 import {
   type ExecutorSettings,
   type FromExecutor,
@@ -22,9 +13,18 @@ import {
   parseLabel,
   type ToExecutor,
   WATCHDOG_FD,
-} from './messages.ts';
-import { describeTypes } from './outline.ts';
-import { TaskTracker } from './task-tracker.ts';
+} from '../../actors/executor/messages.ts';
+import { describeTypes } from '../../actors/executor/outline.ts';
+import { Runner } from '../../actors/executor/runner.ts';
+import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
+import { TaskTracker } from '../../actors/executor/task-tracker.ts';
+import { ActorTypes } from '../../actors/model/actor-types.ts';
+import { ActorTracer } from '../../actors/step/actor-monitor.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
+import { tuneHeap } from '../../host/heap.ts';
+import { isUsageError } from '../../util/usage.ts';
+import { createServerCalls } from '../http/executor-calls.ts';
+import { loadMachines } from '../load-machines.ts';
 
 /** The entry point of the executor process, which loads the user's modules and runs the node's commands. */
 

@@ -1,18 +1,18 @@
-import { ActorTracer } from '../../actors/actor-monitor.ts';
-import type { ActorTypes } from '../../actors/actor-types.ts';
+import { ExecutorProcess, type ProcessListener } from '../../actors/executor/child-process.ts';
 import { Executor, type Launch, launchInProcess } from '../../actors/executor/executor.ts';
+import { buildOutlinedTypes } from '../../actors/executor/outline.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import type { Runner } from '../../actors/executor/runner.ts';
 import { openSandbox } from '../../actors/executor/sandbox.ts';
+import type { ActorTypes } from '../../actors/model/actor-types.ts';
+import { ActorTracer } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { createLogger, type Logger } from '../../host/log.ts';
 import { UsageError } from '../../util/usage.ts';
-import { type Authorize, createHook } from '../authorization.ts';
+import { type Authorize, createHook } from '../http/authorization.ts';
+import { createRemoteHook, createServerCalls } from '../http/executor-calls.ts';
 import type { ServeOptions } from '../options.ts';
 import { logNotice, type UserCode } from '../running-node.ts';
-import { createRemoteHook, createServerCalls } from './calls.ts';
-import { ExecutorProcess, type ProcessListener } from './child-process.ts';
-import { buildOutlinedTypes } from './outline.ts';
 
 type Options = Pick<ServeOptions, 'stepTimeoutMs' | 'executorTimeoutMs' | 'logLevel' | 'logFormat'>;
 type Loaded = Parameters<ProcessListener['onLoad']>[0];

@@ -9,10 +9,10 @@ import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/cloc
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
-import type { DirectorySpace } from '../../maelstrom/open-disk.ts';
 import { keyValueProtocol } from '../../protocol/messages.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
+import type { DirectorySpace } from '../../replica/open-disk.ts';
 import { sortable } from '../../replica/raft/key-registers.ts';
 import { type OpenedDisk, type StoreOptions, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';

@@ -1,8 +1,8 @@
-import type { BackupRecord } from '../../../machines/backup.ts';
 import type { StoredStep } from '../../../machines/durable/changes.ts';
 import { encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../machines/operations.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import { encodeClientRecords } from '../../protocol/idempotency.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 import { asUnavailable } from './reads.ts';

@@ -1,4 +1,4 @@
-import { type ActorType, type ActorTypes, listStates } from '../../actors/actor-types.ts';
+import { type ActorType, type ActorTypes, listStates } from '../../actors/model/actor-types.ts';
 import { hash } from '../../util/hash.ts';
 
 /**

@@ -6,9 +6,9 @@ import {
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
-import type { ActorType } from '../../actors/actor-types.ts';
-import { requireFilled, selectCurrentFields } from '../../actors/indexes.ts';
-import { nameOf } from '../../actors/record.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
+import { nameOf } from '../../actors/model/record.ts';
 import { type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 

@@ -7,10 +7,11 @@ import {
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
-import type { ActorType } from '../../actors/actor-types.ts';
-import { type HttpError, unavailable } from '../../actors/errors.ts';
-import { selectCurrentFields } from '../../actors/indexes.ts';
-import type { OwnerHost } from '../../actors/ports.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { type HttpError, unavailable } from '../../actors/model/errors.ts';
+import { selectCurrentFields } from '../../actors/model/indexes.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { OwnerHost } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildDeployError,
@@ -19,9 +20,8 @@ import {
   SHOWN_UNDELIVERED,
   showActor,
   withUndelivered,
-} from '../../actors/reads.ts';
-import { nameOf } from '../../actors/record.ts';
-import type { Shown } from '../../actors/step.ts';
+} from '../../actors/owner/reads.ts';
+import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';

@@ -8,16 +8,16 @@ import {
   type Outcome,
 } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
-import { ForwardedRequests } from '../../actors/forwarded-requests.ts';
-import type { Owner } from '../../actors/owner.ts';
-import type { Reply } from '../../actors/owner-idempotency.ts';
-import { START_SHARE } from '../../actors/ports.ts';
-import { nameOf } from '../../actors/record.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { Reply } from '../../actors/owner/idempotency.ts';
+import type { Owner } from '../../actors/owner/owner.ts';
+import { START_SHARE } from '../../actors/owner/ports.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { ForwardedRequests } from '../forwarded-requests.ts';
 import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
 import type { Topology, Worker, WorkerEvent } from './worker.ts';

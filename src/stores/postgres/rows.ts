@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import type { BackupRecord } from '../../../machines/backup.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -11,7 +10,8 @@ import {
 } from '../../../machines/durable/changes.ts';
 import { decodeRow, decodeStep } from '../../../machines/durable/encoding.ts';
 import type { Outcome } from '../../../machines/operations.ts';
-import { DELETED_VIEW } from '../../actors/record.ts';
+import { DELETED_VIEW } from '../../actors/model/record.ts';
+import type { BackupRecord } from '../../protocol/backup.ts';
 import {
   decodeClientRecord,
   RETENTION_MS,

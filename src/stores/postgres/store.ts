@@ -8,12 +8,12 @@ import {
 } from '../../../machines/durable/changes.ts';
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
 import type { IdempotencyKey, Outcome } from '../../../machines/operations.ts';
-import { DueTimers } from '../../actors/due-timers.ts';
-import { nameOf } from '../../actors/record.ts';
-import type { ActorStore, Loaded } from '../../actors/store.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { DueTimers } from '../due-timers.ts';
 import { isDamage } from './database.ts';
 import { decodeGroup, type Group, SELECT_GROUPS } from './lookups.ts';
 import {

@@ -1,6 +1,6 @@
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
-import { changesGone, HttpError, unavailable } from '../../actors/errors.ts';
-import { answerText, nameOf } from '../../actors/record.ts';
+import { changesGone, HttpError, unavailable } from '../../actors/model/errors.ts';
+import { answerText, nameOf } from '../../actors/model/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { type Database, DatabaseFailure, isDamage } from './database.ts';

@@ -7,9 +7,9 @@ import {
   ownershipMachine,
   shareOf,
 } from '../../../machines/durable/ownership.machine.ts';
-import { unavailable } from '../../actors/errors.ts';
-import { Owner } from '../../actors/owner.ts';
-import type { OwnerHost } from '../../actors/ports.ts';
+import { unavailable } from '../../actors/model/errors.ts';
+import { Owner } from '../../actors/owner/owner.ts';
+import type { OwnerHost } from '../../actors/owner/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';

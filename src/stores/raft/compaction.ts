@@ -1,7 +1,7 @@
 import { ERROR } from '../../../machines/operations.ts';
-import { operationFailed, unavailable } from '../../actors/errors.ts';
+import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
-import type { DirectorySpace } from '../../maelstrom/open-disk.ts';
+import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { messageOf } from '../../util/format.ts';
 import type { DiskWatch } from '../disk-watch.ts';

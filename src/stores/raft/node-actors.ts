@@ -13,9 +13,9 @@ import {
   type FoundActor,
   matchesFilter,
 } from '../../actors/actor-service.ts';
-import type { ActorType, ActorTypes } from '../../actors/actor-types.ts';
-import { requireFilled, selectCurrentFields } from '../../actors/indexes.ts';
-import { answerText, DELETED_VIEW, nameOf } from '../../actors/record.ts';
+import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
+import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
+import { answerText, DELETED_VIEW, nameOf } from '../../actors/model/record.ts';
 import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
 import type { ActorGroup, ActorTables, AppliedChange } from '../../replica/raft/actor-tables.ts';

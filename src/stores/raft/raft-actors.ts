@@ -11,21 +11,19 @@ import {
 } from '../../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../../machines/raft/events.ts';
 import type { Result } from '../../../machines/requests/events.ts';
-import { DueTimers } from '../../actors/due-timers.ts';
-import { ForwardedRequests } from '../../actors/forwarded-requests.ts';
-import { Owner } from '../../actors/owner.ts';
-import { type Backlog, type OwnerHost, START_SHARE } from '../../actors/ports.ts';
+import { nameOf, splitName } from '../../actors/model/record.ts';
+import { Owner } from '../../actors/owner/owner.ts';
+import { type Backlog, type OwnerHost, START_SHARE } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildReadOutcome,
   SHOWN_UNDELIVERED,
   showActor,
   withUndelivered,
-} from '../../actors/reads.ts';
-import { nameOf, splitName } from '../../actors/record.ts';
-import { showAsStored } from '../../actors/step.ts';
-import type { StepLogPage } from '../../actors/step-log.ts';
-import type { ActorStore, Loaded } from '../../actors/store.ts';
+} from '../../actors/owner/reads.ts';
+import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
+import { showAsStored } from '../../actors/step/step.ts';
+import type { StepLogPage } from '../../actors/step/step-log.ts';
 import { measureDelta } from '../../protocol/delta.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
@@ -36,6 +34,8 @@ import { type ActorHooks, STEP_LOG } from '../../replica/raft/state-machine.ts';
 import type { Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { DueTimers } from '../due-timers.ts';
+import { ForwardedRequests } from '../forwarded-requests.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further

@@ -1,9 +1,9 @@
 import type { AnyEventObject } from 'xstate';
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
-import { listInvocations, parseDetails } from '../../actors/record.ts';
-import { type Cause, step } from '../../actors/step.ts';
-import { plainText } from '../../actors/values.ts';
+import { listInvocations, parseDetails } from '../../actors/model/record.ts';
+import { plainText } from '../../actors/model/values.ts';
+import { type Cause, step } from '../../actors/step/step.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from '../scenario/scenario.ts';
 import {
   argumentsIn,

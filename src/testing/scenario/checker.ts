@@ -1,6 +1,6 @@
 import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
-import { parseView } from '../../actors/record.ts';
-import { decodeStepLogEntry, type StepLogPage } from '../../actors/step-log.ts';
+import { parseView } from '../../actors/model/record.ts';
+import { decodeStepLogEntry, type StepLogPage } from '../../actors/step/step-log.ts';
 import { MAX_VIEW_LENGTH } from '../../protocol/idempotency.ts';
 import { counted } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/history.ts';

@@ -1,7 +1,7 @@
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
-import { listStates } from '../../actors/actor-types.ts';
-import { describeSpawns, describeState } from '../../actors/declarations.ts';
-import type { Declaration } from '../../actors/record.ts';
+import { listStates } from '../../actors/model/actor-types.ts';
+import { describeSpawns, describeState } from '../../actors/model/declarations.ts';
+import type { Declaration } from '../../actors/model/record.ts';
 import { hash } from '../../util/hash.ts';
 
 /**

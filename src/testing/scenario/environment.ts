@@ -1,6 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Code, Environment, InvocationResult } from '../../actors/environment.ts';
-import { type ChildRecord, splitName } from '../../actors/record.ts';
+import type { Code, Environment, InvocationResult } from '../../actors/model/environment.ts';
+import { type ChildRecord, splitName } from '../../actors/model/record.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
 import { hash } from '../../util/hash.ts';
 import { lacksMessages } from '../faults/deploy.ts';

@@ -1,11 +1,11 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../actors/actor-types.ts';
-import type { InvocationResult } from '../../actors/environment.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
-import { listInvocations, nameOf, parseDetails } from '../../actors/record.ts';
-import { type Cause, step } from '../../actors/step.ts';
+import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
+import type { InvocationResult } from '../../actors/model/environment.ts';
+import { listInvocations, nameOf, parseDetails } from '../../actors/model/record.ts';
+import { type Cause, step } from '../../actors/step/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';
 import { copyOf } from '../../runtime/plain-data.ts';
 import { createSimulatedEnvironment } from './environment.ts';

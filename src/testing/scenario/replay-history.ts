@@ -1,12 +1,19 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import { ActorTypes } from '../../actors/actor-types.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
-import { buildRow, listInvocations, nameOf, parseDetails, parseView, viewText } from '../../actors/record.ts';
-import { type Cause, type StepResult, step } from '../../actors/step.ts';
-import { plainText, revive } from '../../client/values.ts';
+import { ActorTypes } from '../../actors/model/actor-types.ts';
+import {
+  buildRow,
+  listInvocations,
+  nameOf,
+  parseDetails,
+  parseView,
+  viewText,
+} from '../../actors/model/record.ts';
+import { type Cause, type StepResult, step } from '../../actors/step/step.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
+import { plainText, revive } from '../../protocol/rich-json.ts';
 import { machinesIn } from '../../runtime/introspection/machines.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */

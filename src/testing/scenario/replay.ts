@@ -1,7 +1,7 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
 import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../machines/operations.ts';
-import { knowsEvent, listStates } from '../../actors/actor-types.ts';
+import { knowsEvent, listStates } from '../../actors/model/actor-types.ts';
 import {
   explainEvent,
   listInvocations,
@@ -9,9 +9,9 @@ import {
   parseView,
   restingStateOf,
   splitName,
-} from '../../actors/record.ts';
-import { hashRow, type RecordedCause, type StepLogEntry } from '../../actors/step-log.ts';
-import { REJECTED, RESOLVED } from '../../actors/xstate-internals.ts';
+} from '../../actors/model/record.ts';
+import { REJECTED, RESOLVED } from '../../actors/model/xstate-internals.ts';
+import { hashRow, type RecordedCause, type StepLogEntry } from '../../actors/step/step-log.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { isUsageError } from '../../util/usage.ts';

@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import { ActorTypes, listMachines, listStates } from '../../actors/actor-types.ts';
-import type { Environment, InvocationResult } from '../../actors/environment.ts';
-import { type ChildRecord, nameOf } from '../../actors/record.ts';
+import { ActorTypes, listMachines, listStates } from '../../actors/model/actor-types.ts';
+import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
+import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
 import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { LAST_BUILD } from '../faults/deploy.ts';

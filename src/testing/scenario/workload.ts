@@ -1,9 +1,9 @@
 import type { Json } from '../../../machines/json.ts';
 import { type ActorView, ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
-import { listEventTypes } from '../../actors/actor-types.ts';
-import { splitName } from '../../actors/record.ts';
-import type { StepLogPage } from '../../actors/step-log.ts';
-import { plainText } from '../../actors/values.ts';
+import { listEventTypes } from '../../actors/model/actor-types.ts';
+import { splitName } from '../../actors/model/record.ts';
+import { plainText } from '../../actors/model/values.ts';
+import type { StepLogPage } from '../../actors/step/step-log.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { errorOutcome } from '../workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../workloads/replies.ts';

@@ -1,11 +1,11 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
-import { type ActorType, listStates } from '../../actors/actor-types.ts';
-import { LiveActor, type StepContext } from '../../actors/live-actor.ts';
-import { load } from '../../actors/persistence.ts';
-import { parseDetails, restingStateOf, splitName } from '../../actors/record.ts';
-import { step } from '../../actors/step.ts';
-import { resolveNodes, snapshotOf } from '../../actors/xstate-internals.ts';
+import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
+import { parseDetails, restingStateOf, splitName } from '../../actors/model/record.ts';
+import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts';
+import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
+import { load } from '../../actors/step/persistence.ts';
+import { step } from '../../actors/step/step.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import type { UnderWay } from './properties.ts';
 import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';

@@ -1,8 +1,8 @@
 import type { Ending } from '../../../machines/durable/executor.machine.ts';
-import type { ActorTypes } from '../../actors/actor-types.ts';
 import { Executor, FINISHED, type Link, type LinkListener } from '../../actors/executor/executor.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import { Runner } from '../../actors/executor/runner.ts';
+import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { FaultyExecutor } from '../faults/fault.ts';
 

@@ -1,6 +1,6 @@
 import { type Json, withoutTypes } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
-import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/change-streams.ts';
+import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/http/change-streams.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';

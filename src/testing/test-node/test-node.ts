@@ -1,9 +1,7 @@
-import type { MachineOf, Machines } from '../../client/machine-types.ts';
 import { checkOptionNames } from '../../client/options.ts';
 import { ExplainedSnapshot } from '../../client/snapshots.ts';
 import { createLogger } from '../../host/log.ts';
-import { admit, readActor } from '../../server/actor-calls.ts';
-import type { Authorize } from '../../server/authorization.ts';
+import type { MachineOf, Machines } from '../../protocol/machine-types.ts';
 import {
   bindCalls,
   buildActorTypes,
@@ -11,7 +9,9 @@ import {
   type EmbeddedNode,
   explainUsageErrors,
 } from '../../server/embedded-node.ts';
+import type { Authorize } from '../../server/http/authorization.ts';
 import { checkOptions, isModulePath, type NodeOptions } from '../../server/options.ts';
+import { admit, readActor } from '../../server/routes/actor-calls.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { VirtualNode } from './virtual-node.ts';
 import type { VirtualTime } from './virtual-time.ts';

@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
 import type { Json } from '../../../machines/json.ts';
 import { abortable } from '../../client/abort.ts';
-import { RICH_JSON } from '../../client/values.ts';
+import { RICH_JSON } from '../../protocol/rich-json.ts';
 import { messageOf } from '../../util/format.ts';
 import type { Register } from './answers.ts';
 import { setClock } from './clock.ts';

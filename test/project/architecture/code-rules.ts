@@ -48,7 +48,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
       'src/testing/model-check/machine-actor.ts':
         'it steps machines of users, which may also wait for actors and delays',
-      'src/actors/xstate-internals.ts': 'it runs the machines of users as real actors',
+      'src/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/testing/paths/model.ts':
         'it also steps machines that wait for actors and delays, which the stepper would start',
     },
@@ -60,11 +60,11 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'get the time from a port (src/runtime/ports.ts), so that a simulation can replay it',
     except: {
       'src/host/': 'it uses the operating system',
-      'src/server/backup-routes.ts': 'it sets the idle timeout of a socket',
-      'src/server/web-fetch.ts': 'it stands in for that socket',
+      'src/server/routes/backup-routes.ts': 'it sets the idle timeout of a socket',
+      'src/server/http/web-fetch.ts': 'it stands in for that socket',
       'src/testing/test-node/test-node.ts': 'it takes a date as an option',
-      'src/actors/values.ts': 'it stores dates',
-      'src/client/values.ts': 'it sends dates',
+      'src/actors/model/values.ts': 'it stores dates',
+      'src/protocol/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/ui/console/clock.ts': 'it has the clock of a page',
       'src/testing/processes/': 'it runs real processes in real time',

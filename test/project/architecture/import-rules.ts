@@ -21,6 +21,12 @@ const LAYERS = [
   'cli',
 ];
 
+/** The folders of src/actors/, in the same kind of order. */
+const ACTORS = ['model', 'step', 'executor', 'owner'];
+
+/** The folders of src/server/, in the same kind of order. */
+const SERVER = ['http', 'routes', 'executor'];
+
 /** The folders of src/testing/, in the same kind of order. */
 const TESTING = [
   'histories',
@@ -48,13 +54,18 @@ const PORTABLE = [
 /** Parts of those folders that run only in Node. */
 const NODE_ONLY = [
   '^src/storage/files/',
-  '^src/actors/(executor/(sandbox|task-board|watchdog)|actor-monitor)\\.ts$',
+  '^src/replica/open-disk\\.ts$',
+  '^src/actors/step/actor-monitor\\.ts$',
+  '^src/actors/executor/(child-process|sandbox|task-board|task-tracker|watchdog)\\.ts$',
 ];
 
 /** The files of src/cli/ that test or show something. All others belong to commands for production. */
 const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker-pool)[.-]';
 /** These load a tool only when the command line asks for it: a command, or `--test-actors`. */
 const LOADERS = '^src/cli/(main|node)\\.ts$';
+
+/** The client, and the files that it shares with the nodes. */
+const CLIENT = ['^src/client/', '^src/protocol/(machine-types|rich-json)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -75,7 +86,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
       from: {},
       module: {
         path: `^${parent}/`,
-        pathNot: [within(folders), '^src/testing/index\\.ts$'],
+        pathNot: [within(folders), '^src/testing/index\\.ts$', '^src/(actors|server)/[^/]+$'],
         numberOfDependentsLessThan: 100,
       },
     },
@@ -85,8 +96,28 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
 /** The rules for dependency-cruiser. Imports of types count, unless a rule says otherwise. */
 export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
+  ...ordered('actors-layers', 'src/actors', ACTORS),
+  ...ordered('server-layers', 'src/server', SERVER),
   ...ordered('testing-layers', 'src/testing', TESTING),
   ...ordered('ui-layers', 'src/ui', UI),
+  {
+    name: 'top-files-last',
+    comment: 'the files at the top of src/actors/ and src/server/ build on their folders, not the reverse',
+    from: { path: '^src/(actors|server)/[^/]+/', pathNot: '^src/server/executor/' },
+    to: { path: '^src/$1/[^/]+$' },
+  },
+  {
+    name: 'stores-without-maelstrom',
+    comment: 'move what a store shares with the Maelstrom node to src/replica/',
+    from: { path: '^src/stores/' },
+    to: { path: '^src/maelstrom/' },
+  },
+  {
+    name: 'actors-without-client',
+    comment: 'move what durable actors share with the client to src/protocol/',
+    from: { path: '^src/actors/' },
+    to: { path: '^src/client/' },
+  },
   {
     name: 'independent-stores',
     comment: 'move what two stores share out of their folders',
@@ -116,7 +147,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment:
       'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/protocol/',
     from: { path: '^src/(actors|stores/postgres)/' },
-    to: { path: '^src/(replica/|maelstrom/|stores/raft/)' },
+    to: { path: '^src/(replica/|stores/raft/)' },
   },
   {
     name: 'pure-charts',
@@ -134,13 +165,9 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     name: 'independent-client',
     comment:
       'the client is a library for other programs: it needs only rxjs, xstate, machines/json.ts and the session chart',
-    from: { path: '^src/client/' },
+    from: { path: CLIENT },
     to: {
-      pathNot: [
-        '^src/client/',
-        '^machines/(json|session/session\\.machine)\\.ts$',
-        packages('rxjs', 'xstate'),
-      ],
+      pathNot: [...CLIENT, '^machines/(json|session/session\\.machine)\\.ts$', packages('rxjs', 'xstate')],
     },
   },
   {

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { BackupRecord } from '../../../machines/backup.ts';
 import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
 import { decodeChange, encodeChange, encodeRow } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
+import type { BackupRecord } from '../../../src/protocol/backup.ts';
 import { diffRows } from '../../../src/protocol/delta.ts';
 import { isStateItem } from '../../../src/protocol/state-items.ts';
 import type { HistoryEntry } from '../../../src/protocol/stored-actors.ts';

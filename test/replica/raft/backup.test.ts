@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import type { BackupRecord } from '../../../machines/backup.ts';
 import { ERROR, type RestoreOperation } from '../../../machines/operations.ts';
+import type { BackupRecord } from '../../../src/protocol/backup.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 

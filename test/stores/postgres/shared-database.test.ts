@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ActorTypes } from '../../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { checkOptions } from '../../../src/server/options.ts';
 import type { Serving } from '../../../src/server/running-node.ts';

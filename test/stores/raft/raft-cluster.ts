@@ -5,7 +5,7 @@ import {
   type IdempotencyKey,
 } from '../../../machines/operations.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
-import { ActorTypes } from '../../../src/actors/actor-types.ts';
+import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { ClusterNode } from '../../../src/stores/raft/node.ts';
 import { simulatedCore } from '../../../src/testing/simulator/actor-run.ts';
 import { SimulatedHost } from '../../../src/testing/simulator/host.ts';

@@ -8,7 +8,7 @@ import {
   type RecordedCause,
   type StepLogEntry,
   type StepLogPage,
-} from '../../../src/actors/step-log.ts';
+} from '../../../src/actors/step/step-log.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/history.ts';
 import { checkActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
 import { CALM, simulateActors } from './simulate.ts';

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
-import type { Machines } from '../../../src/client/machine-types.ts';
+import type { Machines } from '../../../src/protocol/machine-types.ts';
 import type { DurableMeta } from '../../../src/server/index.ts';
 import { startTestNode, type TestNodeOptions } from '../../../src/testing/index.ts';
 import { SOAK } from '../../support/more.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
-import { RICH_JSON } from '../../../src/client/values.ts';
+import { RICH_JSON } from '../../../src/protocol/rich-json.ts';
 import { replayHistory } from '../../../src/testing/scenario/replay-history.ts';
 import type { Step } from '../../../src/ui/console/answers.ts';
 import { countsOf } from '../../../src/ui/console/counts.ts';

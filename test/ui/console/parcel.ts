@@ -1,5 +1,5 @@
 import { assign, createMachine, fromCallback, fromPromise, sendParent, setup } from 'xstate';
-import type { DurableMeta } from '../../../src/actors/actor-types.ts';
+import type { DurableMeta } from '../../../src/actors/model/actor-types.ts';
 
 /** A machine with a promise, a callback, timers and a child, and with a bug that a test can switch on. */
 export function parcelFixture() {

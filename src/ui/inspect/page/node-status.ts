@@ -75,7 +75,7 @@ export function isCut({ cut }: World, from: string, to: string): boolean {
   return cut.some(([a, b]) => a === from && b === to);
 }
 
-/** Whether a chart is one of the user's machines, as `src/actors/owner.ts` names them. */
+/** Whether a chart is one of the user's machines, as `src/actors/owner/owner.ts` names them. */
 export function isDurable(chart: string): boolean {
   return chart.endsWith(' actor');
 }

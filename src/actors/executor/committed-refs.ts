@@ -1,0 +1,95 @@
+import type { AnyEventObject, Observer } from 'xstate';
+import { refusing } from '../model/values.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import type { LiveActor } from '../step/live-actor.ts';
+
+/** A `subscribe` observer or `on` listener that is registered on an actor or one of its children. */
+type Watcher = {
+  /** The key of the watched child, or undefined if the top-level actor is watched. */
+  readonly key: string | undefined;
+  readonly observer: Partial<Observer<unknown> & { emit(event: AnyEventObject): void }>;
+};
+
+/**
+ * Keeps the actor refs held by running invocations in sync with committed steps. Each step runs in a fresh copy of the
+ * actor. Without this class, `getSnapshot`, `subscribe`, `on` and `system.get` would see a stale copy forever, and
+ * XState's `waitFor` and `toPromise` would never resolve.
+ */
+export class CommittedRefs {
+  readonly #watchers = new Set<Watcher>();
+  /** The in-memory actor that ran the latest committed step, or null until `advance` is first called. */
+  #latest: LiveActor | null = null;
+
+  /**
+   * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
+   * change the copy throw instead.
+   * @param self the invoked child that is running in `live`. Its emitted events reach listeners in all copies
+   */
+  connect(live: LiveActor, self?: xstate.Actor): void {
+    const refuse = (method: string) =>
+      refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
+    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
+    xstate.redirectSystem(live.root, listAll, refuse);
+    self?.on('*', (event) => this.#emit(self.sessionId, event));
+    for (const actor of [live.root, ...live.children.keys()]) {
+      const key = live.keyOf(actor);
+      const getSnapshot = (): xstate.Snapshot => {
+        const latest = (this.#latest ?? live).findActor(key);
+        const own = xstate.snapshotOf(actor);
+        const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
+        // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
+        if (actor === self) return snapshot.status === 'active' && own.status !== 'active' ? own : snapshot;
+        return latest === undefined && own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
+      };
+      const getPersistedSnapshot = (options?: unknown) =>
+        actor.logic.getPersistedSnapshot(getSnapshot() as never, options);
+      const subscribe = (next?: unknown, error?: unknown, complete?: unknown) => {
+        const observer = (typeof next === 'object' ? next : { next, error, complete }) as Watcher['observer'];
+        const snapshot = getSnapshot();
+        if (snapshot.status === 'active') return this.#watch({ key, observer });
+        if (snapshot.status === 'done') observer.complete?.();
+        if (snapshot.status === 'error') observer.error?.(snapshot.error);
+        return { unsubscribe() {} };
+      };
+      const on = (type: string, listener: (event: AnyEventObject) => void) => {
+        const emit = (event: AnyEventObject) =>
+          type === '*' || type === event.type ? listener(event) : undefined;
+        return this.#watch({ key, observer: { emit } });
+      };
+      Object.assign(actor, { getSnapshot, getPersistedSnapshot, subscribe, on, stop: refuse('stop') });
+    }
+  }
+
+  /**
+   * Records `live` as the in-memory actor of the latest committed step, and delivers the snapshots and events from that
+   * step to the `subscribe` observers and `on` listeners.
+   * @param onError called with any error that an observer or listener throws
+   */
+  advance(live: LiveActor, onError: (error: unknown) => void): void {
+    this.#latest = live;
+    this.connect(live);
+    if (this.#watchers.size === 0) return;
+    const earlier = [...this.#watchers];
+    for (const [actor, kind, value] of live.notifications) {
+      const key = live.keyOf(actor);
+      for (const watcher of earlier) {
+        if (watcher.key !== key || !this.#watchers.has(watcher)) continue;
+        if (kind === 'complete' || kind === 'error') this.#watchers.delete(watcher);
+        try {
+          watcher.observer[kind]?.(value as never);
+        } catch (error) {
+          onError(error);
+        }
+      }
+    }
+  }
+
+  #emit(key: string, event: AnyEventObject): void {
+    for (const watcher of [...this.#watchers]) if (watcher.key === key) watcher.observer.emit?.(event);
+  }
+
+  #watch(watcher: Watcher): { unsubscribe(): void } {
+    this.#watchers.add(watcher);
+    return { unsubscribe: () => void this.#watchers.delete(watcher) };
+  }
+}

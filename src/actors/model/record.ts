@@ -1,0 +1,331 @@
+import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
+import type { Resting } from '../../../machines/durable/durable-actor.machine.ts';
+import { type Json, withoutTypes } from '../../../machines/json.ts';
+import type { ActorView } from '../../../machines/operations.ts';
+import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
+import { storageFault } from '../../protocol/values.ts';
+import type { Indexed } from './indexes.ts';
+import { decodePlain } from './values.ts';
+
+/**
+ * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
+ * `FORMAT` in `src/storage/superblock.ts` and a fixture in `test/storage/formats/`.
+ */
+
+/** The kinds of child actors that run asynchronously, outside their parent's steps. */
+export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
+
+/** The fields that are stored for every machine (root or child), in addition to its state value and context. */
+export type MachineRecord = {
+  /** The machine's `version`. Omitted if the machine has none. */
+  readonly version?: string;
+  /** Maps the id of each history state to the ids of the states that it restores. */
+  readonly history?: { readonly [id: string]: readonly string[] };
+  /** The ids of the active states, in order of entry. Stored only if that order affects behavior. */
+  readonly order?: readonly string[];
+  /** Describes the `after`s and `invoke`s of the active states, for matching after a deploy. Omitted if none runs. */
+  readonly declared?: readonly Declaration[] | undefined;
+};
+
+/** Describes a place in a machine that starts a timer or child: an `after`, an `invoke`, or an inline `spawnChild`. */
+export type Declaration = {
+  readonly kind: 'after' | 'invoke' | 'spawn';
+  /** The id of the timer, the id of the invoked child, or the `src` of the spawned child. */
+  readonly id: string;
+  /** The path of the state that contains the declaration. Empty for the root state, and for a `spawnChild`. */
+  readonly state: string;
+  /** The delay of an `after` as written in the machine, or the explicit `id` of a child. */
+  readonly name?: string | undefined;
+  /** The name of the child's logic in `setup`, or `#` and the id of an inline machine. */
+  readonly src?: string;
+  /** A hash of the source text of the child's logic. Set only if that logic has no name. */
+  readonly logic?: number;
+  /** The sorted target states of the `after`, or of the invoke's `onDone`. For a `spawnChild`, its location. */
+  readonly targets: readonly string[];
+  /** The sorted names of the actions of an `after`. Omitted if none has a name. */
+  readonly actions?: readonly string[] | undefined;
+  /** A hash of the declaration's guards, actions and input. */
+  readonly body: number;
+  /** Set if `body` covers a function or a class instance. Equal hashes then do not prove equal behavior. */
+  readonly hasCode?: true | undefined;
+};
+
+/** The stored form of an invoked or spawned child actor, at any depth. Parents are listed before their children. */
+export type ChildRecord = MachineRecord & {
+  /** The child's globally unique key. It serves as its XState `sessionId` and as the idempotency key of its work. */
+  readonly key: string;
+  readonly id: string;
+  /** The parent's key. Omitted if the parent is the top-level actor. */
+  readonly parent?: string;
+  /** The property name of this child in its parent's `snapshot.children`. Omitted if the parent no longer lists it. */
+  readonly slot?: string;
+  /** The name used to look up the child's actor logic. See `ActorTypes.findLogic`. */
+  readonly src: string;
+  readonly systemId?: string;
+  /** Set if the child was started by a state's `invoke` rather than spawned. */
+  readonly isInvoked?: true;
+  /** Set if the child reports every new snapshot to its parent (XState's `syncSnapshot`). */
+  readonly isSynced?: true;
+  /** Set if the child has terminated and no longer accepts events. */
+  readonly hasEnded?: true;
+  /** The child's state value. Present only if the child is a state machine. */
+  readonly value?: Json;
+  readonly invocation?: Invocation;
+};
+
+/** The stored progress of an unfinished invocation, that is, an invoked promise, callback or observable. */
+export type Invocation = {
+  readonly kind: InvocationKind;
+  /** The time at which the invocation was created, in Unix milliseconds. */
+  readonly sinceMs: number;
+  /** The epoch (leader term or lease) in which the invocation was created or last started. */
+  readonly epoch: string;
+  /** The total number of times the invocation has been started, across all processes. */
+  readonly attempts: number;
+  /** Set while the invocation is not running because it is waiting for a concurrency slot or for a retry. */
+  readonly isWaiting?: true | undefined;
+  /** The number of attempts that failed or timed out and were retried. */
+  readonly failures?: number | undefined;
+  /** The error message of the latest failed attempt. */
+  readonly error?: string | undefined;
+  /** The time at which the next retry is due, in Unix milliseconds. */
+  readonly retryMs?: number | undefined;
+  /**
+   * The number of consecutive earlier attempts during which the process crashed soon after starting the invocation. The
+   * latest attempt is not included.
+   */
+  readonly crashes?: number | undefined;
+  /** The W3C trace context of the step that created the invocation. */
+  readonly traceparent?: string | undefined;
+};
+
+/** The stored form of a timer (a delayed event). The event payload is stored separately, in `Details.data`. */
+export type TimerRecord = {
+  /** Identifies the timer. Unique within one actor. */
+  readonly key: string;
+  /** The id that the machine passes to `cancel` to cancel this timer. */
+  readonly id?: string;
+  /** The time at which the timer fires, in Unix milliseconds. */
+  readonly dueMs: number;
+  /** The key of the child that set the timer. Omitted if the top-level actor set it. */
+  readonly from?: string;
+  /** The address of the actor that receives the event. Omitted if the sender scheduled the event for itself. */
+  readonly to?: readonly string[];
+  /**
+   * Set if a newer timer has reused this timer's id. As in XState, both fire, but only the newer one can be cancelled.
+   */
+  readonly isShadowed?: true;
+};
+
+/**
+ * The parsed form of `ActorRow.details`. Empty fields are omitted to save space, as there may be millions of actors.
+ */
+export type Details = MachineRecord &
+  Partial<Indexed> & {
+    /** A hash of the machines that stored this row (`ActorTypes.fingerprint`). Omitted without timers or children. */
+    readonly code?: number;
+    readonly children?: readonly ChildRecord[];
+    /** The pending timers, sorted by due time. */
+    readonly timers?: readonly TimerRecord[];
+    /** The number of children spawned without an explicit id. Used to generate their ids. */
+    readonly spawned?: number;
+    /** The reason for the suspension, if the actor was suspended after an error. */
+    readonly suspended?: string;
+    /** The stack trace of the error that caused the suspension. */
+    readonly stack?: string;
+    readonly isPaused?: true;
+    /**
+     * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
+     * because `ActorRow.view` already contains it.
+     */
+    readonly data?: string;
+  };
+
+/** The application data of an actor. It is encoded as a whole so that shared references survive a round trip. */
+export type Data = {
+  context?: unknown;
+  output?: unknown;
+  /** The snapshot of each child, minus the fields that are stored in its `ChildRecord`. */
+  children?: { [field: string]: unknown }[];
+  /** The event that each timer will send, in the same order as `Details.timers`. */
+  events?: unknown[];
+};
+
+export function parseView(row: ActorRow): ActorView {
+  return JSON.parse(withoutTypes(row.view)) as ActorView;
+}
+
+export function parseDetails(row: ActorRow): Details {
+  return row.details === '' ? {} : (JSON.parse(row.details) as Details);
+}
+
+/**
+ * Builds an actor's row, including the indexed fields `dueMs` and `needsRecovery`.
+ * @param view the actor's client-visible state, as JSON
+ */
+export function buildRow(view: string, details: Details): ActorRow {
+  const text = JSON.stringify(details);
+  if (text === '{}') return { view, details: '', dueMs: null, needsRecovery: false };
+  const isSuspended = details.suspended !== undefined;
+  const runs = !isSuspended && details.isPaused === undefined;
+  const dueMs = (runs ? details.timers?.[0]?.dueMs : null) ?? null;
+  const isInvoking = runs && (details.children ?? []).some(({ invocation }) => invocation !== undefined);
+  return { view, details: text, dueMs, needsRecovery: isSuspended || isInvoking };
+}
+
+/**
+ * Serializes an actor's client-visible state as JSON. The state value and status come first so that list queries can
+ * read them without parsing the context.
+ */
+export function viewText(value: unknown, status: string, context: string, output = 'null'): string {
+  return `{"value":${JSON.stringify(value)},"status":"${status}","context":${context},"output":${output}}`;
+}
+
+/** The state that watch streams report for a deleted actor. */
+export const DELETED_VIEW = viewText(null, 'stopped', 'null');
+
+/**
+ * Builds a JSON response body from `index`, the fields of `view`, and one extra field. `value` must already be JSON.
+ */
+export function answerText(index: number, view: string, field: string, value: string): string {
+  // Use `join` to save memory, since streams buffer many of these strings. In V8, `join` returns a flat string, whereas
+  // `+` builds a larger rope.
+  return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
+}
+
+/** Returns a copy of `view` with its status set to `error` and its output set to `reason`. */
+export function failedView(view: string, reason: string): string {
+  return withStatus(view, 'error', reason);
+}
+
+function withStatus(view: string, status: string, output: string | null): string {
+  const { value, context, $types = [] } = JSON.parse(view) as ActorView & { readonly $types?: Types };
+  const types = $types.filter(([, field]) => field === 'context');
+  return withTypes(viewText(value, status, JSON.stringify(context), JSON.stringify(output)), types);
+}
+
+/** Returns a copy of the row with its status set to `paused`. */
+export function pausedRow(row: ActorRow): ActorRow {
+  return buildRow(withStatus(row.view, 'paused', null), { ...parseDetails(row), isPaused: true });
+}
+
+/**
+ * Returns diagnostic information about an actor (timers, invocations, children and error) as JSON fields without the
+ * enclosing braces. See docs/http.md.
+ * @param sinceMs the time at which the actor entered its current state, or 0 if unknown
+ */
+export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): string {
+  const {
+    version = null,
+    timers = [],
+    children = [],
+    suspended,
+    stack = null,
+    data = '',
+  } = parseDetails(row);
+  // Read the timer events only if the data is plain JSON. Decoding any other format could run user code.
+  const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
+  const contexts = children.some(({ value }) => value !== undefined) ? decodeChildContexts(data) : [];
+  const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
+  const { status } = headOf(row.view);
+  return JSON.stringify({
+    version,
+    since: sinceMs || null,
+    timers: timers.map(({ key, id, dueMs, from }, position) => ({
+      key,
+      event: (events?.[position] as { type?: string } | undefined)?.type ?? id ?? null,
+      due: dueMs,
+      child: idOf(from),
+    })),
+    invocations: children.flatMap(({ id, src, key, invocation }) => {
+      if (invocation === undefined) return [];
+      const { kind, sinceMs: since, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
+      const ageMs = Math.max(0, Math.round(nowMs - since));
+      return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
+    }),
+    children: children.flatMap(({ id, src, value, parent, hasEnded = false }, position) =>
+      value === undefined
+        ? []
+        : { id, src, value, context: contexts[position], parent: idOf(parent), ended: hasEnded },
+    ),
+    error: status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
+  }).slice(1, -1);
+}
+
+/**
+ * The size limit for all child contexts in a read response. Each key, value and string character counts as roughly
+ * one unit. Contexts beyond the limit are omitted.
+ */
+const MAX_SHOWN = 100_000;
+
+/** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
+function decodeChildContexts(data: string): readonly Json[] {
+  const contexts: Json[] = [];
+  let size = 0;
+  for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
+    size += measure(context, MAX_SHOWN - size);
+    if (size > MAX_SHOWN) return contexts;
+    contexts.push(JSON.parse(plainText(context)));
+  }
+  return contexts;
+}
+
+/**
+ * Estimates a value's size as JSON, and stops once it exceeds `limit`. The JSON can be far larger than the stored text,
+ * because JSON repeats shared objects.
+ */
+function measure(root: unknown, limit: number): number {
+  const values = [root];
+  let size = 0;
+  for (const value of values) {
+    const isList = value instanceof Map || value instanceof Set;
+    const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
+    size += typeof value === 'string' ? value.length : inner.length;
+    if (size > limit) break;
+    for (const one of inner) values.push(one);
+  }
+  return size;
+}
+
+/** Converts an encoded event to plain JSON without running user code. If that is too large, only its type is kept. */
+export function explainEvent(text: string): string {
+  const isJson = text.startsWith('{');
+  const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
+  // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
+  if (isJson && storageFault(event) === null) return text;
+  const limit = 4 * text.length;
+  if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);
+  return JSON.stringify({ type: event?.type ?? '', truncated: true });
+}
+
+const RESTING = {
+  active: 'active',
+  paused: 'paused',
+  done: 'done',
+  stopped: 'done',
+  error: 'suspended',
+} as const;
+
+export function restingStateOf(row: ActorRow | null): Resting {
+  return row === null ? 'absent' : RESTING[headOf(row.view).status];
+}
+
+/** Returns the actor's invocations that should be running. A suspended or paused actor has none. */
+export function listInvocations(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
+  if (row === null || !row.needsRecovery) return [];
+  const { children = [], suspended } = parseDetails(row);
+  return suspended === undefined
+    ? (children.filter(({ invocation }) => invocation !== undefined) as never)
+    : [];
+}
+
+/** Builds an actor's full name, such as `order/o-17`. Slashes are escaped in `type`, but left as they are in `id`. */
+export function nameOf(type: string, id: string): string {
+  return `${type.includes('/') || type.includes('%') ? type.replace(/[%/]/g, encodeURIComponent) : type}/${id}`;
+}
+
+export function splitName(name: string): readonly [type: string, id: string] {
+  const cut = name.indexOf('/');
+  const type = name.slice(0, cut);
+  return [type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type, name.slice(cut + 1)];
+}

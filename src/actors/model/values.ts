@@ -1,0 +1,379 @@
+import { DevalueError, parse, stringify } from 'devalue';
+import type { Json } from '../../../machines/json.ts';
+import { plainText } from '../../protocol/rich-json.ts';
+import { define, replaceObjects } from '../../util/containers.ts';
+import { UsageError } from '../../util/usage.ts';
+import { hideCredentials, isError, isRejection, markRejection, selectFields } from './error-fields.ts';
+import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
+
+/** This file serializes application values. It uses JSON when that is lossless, and the devalue library otherwise. */
+
+export { plainText };
+
+type Class = abstract new (...args: never[]) => object;
+type Fields = { [name: string]: unknown };
+
+/**
+ * An entry of `meta.classes`, which registers a class for serialization. Given just a class, instances are stored as
+ * their own properties. A class with hidden state, such as private fields, needs `encode` and `decode`. The
+ * `Temporal` object of a polyfill registers all of its classes.
+ *
+ * @example
+ * meta: { classes: { Point, Money: { class: Money, encode: (m) => m.cents, decode: (cents) => new Money(cents) } } }
+ */
+export type StoredClass =
+  | Class
+  | { readonly class: Class; encode(value: never): unknown; decode(data: never): object }
+  | { readonly Instant: Class; readonly PlainDate: Class };
+
+type CustomClass = Extract<StoredClass, { class: Class }>;
+
+/** Converts between actor refs and their serializable addresses. */
+export type Refs = {
+  /** Returns the address of a durable actor's ref, or undefined if `value` is not such a ref. */
+  addressOf(value: object): readonly string[] | undefined;
+  refOf(address: readonly string[]): unknown;
+};
+
+/** Thrown when a value cannot be stored. The message identifies the value and gives the reason. */
+export class Unstorable extends Error {}
+
+/**
+ * Returns a stub that throws whenever user code calls it. The stack trace starts at the caller, so an uncaught error is
+ * attributed to user code and does not crash the node.
+ */
+export function refusing(create: () => Error): () => never {
+  return function refuse() {
+    const error = create();
+    (Error as { captureStackTrace?(error: object, above: unknown): void }).captureStackTrace?.(error, refuse);
+    throw error;
+  };
+}
+
+/** The prefix that marks a string as encoded with devalue rather than JSON. */
+const RICH = '#';
+const ERRORS = {
+  Error,
+  AggregateError,
+  EvalError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  TypeError,
+  URIError,
+};
+/**
+ * Built-in classes whose instances need an extra check before encoding. devalue would silently store a subclass
+ * instance as its base class, and would drop any added properties.
+ */
+const CONTAINERS: readonly Class[] = [Array, Map, Set, Date, RegExp, URL];
+
+/**
+ * A marker that is substituted for a value that devalue would encode lossily. devalue cannot encode the marker and
+ * throws, and its error gives the property path of the original value.
+ */
+class Refused {
+  readonly what: string;
+
+  constructor(what: string) {
+    this.what = what;
+  }
+}
+
+/** Serializes and deserializes application values, including instances of the classes registered in `meta.classes`. */
+export class Codec {
+  readonly #byName = new Map<string, Class | CustomClass>(Object.entries(ERRORS));
+  readonly #names = new Map<object, string>(
+    Object.entries(ERRORS).map(([name, one]) => [one.prototype, name]),
+  );
+  readonly #temporal = new TemporalCodec();
+  /** The errors that are being serialized right now. This stops endless recursion if an error refers to itself. */
+  readonly #selecting = new Set<object>();
+
+  /**
+   * Registers a class so that its instances can be stored.
+   * @throws UsageError if `given` is not a class, the name is already in use, or the class has private fields but no
+   * `encode`
+   */
+  register(name: string, entry: StoredClass): void {
+    if (this.#temporal.register(name, entry)) return;
+    const given = entry as Class | CustomClass;
+    const one = classOf(given);
+    const where = `meta.classes.${name}`;
+    const form = 'write { class, encode, decode }, where encode returns the data and decode takes it';
+    if (typeof one !== 'function')
+      throw new UsageError(`${where} is no class`, `give it a class, or ${form}`);
+    if (classOf(this.#byName.get(name) ?? given) !== one)
+      throw new UsageError(`two classes have the name "${name}"`, 'give each its own name in meta.classes');
+    const isComplete =
+      typeof given === 'function'
+        ? hasOnlyPublicFields(given)
+        : typeof given.encode === 'function' && typeof given.decode === 'function';
+    if (!isComplete) throw new UsageError(`the fields of ${where} do not show all of its state`, form);
+    this.#byName.set(name, given);
+    this.#names.set(one.prototype, name);
+  }
+
+  /**
+   * Serializes a value to a string.
+   * @param pathOf formats a property path, such as `.items[2]`, for use in an error message
+   * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
+   */
+  encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
+    return isJson(value) ? JSON.stringify(value) : this.store(value, pathOf, refs).text;
+  }
+
+  /**
+   * Like `encode`, but also decodes the result and returns that copy. A value that cannot be decoded therefore fails
+   * now, and is never stored.
+   */
+  store<T>(
+    value: T,
+    pathOf: (path: string) => string,
+    refs?: Refs,
+  ): { readonly text: string; readonly copy: T } {
+    const text = this.#stringify(value, pathOf, refs);
+    try {
+      return { text, copy: this.decode(text, refs) as T };
+    } catch (error) {
+      throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
+    }
+  }
+
+  canStore(value: unknown, refs?: Refs): boolean {
+    try {
+      this.store(value, String, refs);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Marks the value with which an invocation has failed, so that it is stored like an `Error` even if it is none. */
+  noteRejection(value: unknown, refs?: Refs): void {
+    if (typeof value !== 'object' || value === null || isError(value) || Array.isArray(value)) return;
+    if (isPlain(value) || !this.canStore(value, refs)) markRejection(value);
+  }
+
+  /** Replaces each error inside a value with a copy that has no credentials. */
+  cleanErrors<T>(value: T, refs?: Refs): T {
+    return replaceObjects(value, (one) =>
+      isError(one) || isRejection(one) ? this.store(one, String, refs).copy : one,
+    );
+  }
+
+  #stringify(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
+    const objects = (reduce: (one: object) => unknown) => (one: unknown) =>
+      typeof one === 'object' && one !== null && reduce(one);
+    try {
+      const text = stringify(value, {
+        Ref: objects((one) => refs?.addressOf(one)),
+        Instance: objects((one) => this.#reduce(one, refs)),
+        Temporal: objects((one) => this.#reduceTemporal(one)),
+        Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
+        Entries: objects((one) => this.#reduceEntries(one, refs)),
+        Refused: objects(checkContainer),
+      });
+      return RICH + text;
+    } catch (error) {
+      if (!(error instanceof DevalueError)) throw error;
+      throw new Unstorable(`${pathOf(error.path)} cannot be stored: ${explainRefusal(error.value)}`);
+    }
+  }
+
+  /**
+   * Deserializes a string produced by `encode`.
+   * @throws Error if it contains an instance of an unregistered class
+   */
+  decode(text: string, refs?: Refs): unknown {
+    if (!text.startsWith(RICH)) return JSON.parse(text);
+    // With circular references, an object is created before all its fields have been decoded. Remember each object, so
+    // that its fields can be assigned again once decoding has finished.
+    const revived = new Map<object, { readonly object: object; fill(): void }>();
+    const reviving =
+      <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
+      (data: Data) => {
+        const object = revived.get(data)?.object ?? create(data);
+        revived.set(data, { object, fill: () => fill(object, data) });
+        // Assign the fields now as well as after decoding, because an enclosing class's `decode` may read them
+        // immediately.
+        fill(object, data);
+        return object;
+      };
+    const value = parse(text.slice(RICH.length), {
+      Ref: (address) => refs?.refOf(address),
+      Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
+      Temporal: (stored) => this.#temporal.decode(stored),
+      Buffer: ([base64]) => Buffer.from(base64, 'base64'),
+      Entries: reviving(
+        () => ({}),
+        (object, entries: readonly (readonly [string, unknown] | undefined)[]) => {
+          for (const entry of entries) if (entry !== undefined) define(object, ...entry);
+        },
+      ),
+    });
+    for (const { fill } of revived.values()) fill();
+    return value;
+  }
+
+  /** Returns the serializable fields of an error or an instance of a registered class, or null for any other object. */
+  #reduce(value: object, refs?: Refs): Fields | Refused | null {
+    let prototype = Object.getPrototypeOf(value);
+    // Store an unregistered error class as its nearest registered base class. The error keeps its name and fields.
+    while (isError(value) && !this.#names.has(prototype))
+      prototype = Object.getPrototypeOf(prototype) ?? Error.prototype;
+    const $class = this.#names.get(prototype);
+    if ($class === undefined) return null;
+    const given = this.#byName.get($class) as Class | CustomClass;
+    if (typeof given !== 'function') return { $class, $data: given.encode(value as never) };
+    if (!isError(value) && Object.getOwnPropertySymbols(value).length > 0)
+      return new Refused(`this ${$class} has a symbol as a key; give it encode and decode in meta.classes`);
+    const names = Object.getOwnPropertyNames(value);
+    const own = isError(value)
+      ? this.#selectErrorFields(value, names, refs)
+      : names.map((name) => [name, (value as Fields)[name]] as const);
+    const $hidden = own
+      .map(([name]) => name)
+      .filter((name) => name in value && !Object.prototype.propertyIsEnumerable.call(value, name));
+    // Prefix `$` to field names that would collide with `$class` and `$hidden`, and to `__proto__`, which devalue
+    // rejects.
+    const fields = own.map(([name, field]) => [/^\$|^__proto__$/.test(name) ? `$${name}` : name, field]);
+    return { $class, $hidden, ...Object.fromEntries(fields) };
+  }
+
+  /** Returns the entries of a thrown non-`Error` object, or of an object with an own `__proto__` key. Else false. */
+  #reduceEntries(value: object, refs?: Refs): readonly unknown[] | false {
+    if (!isRejection(value))
+      return isPlain(value) && Object.hasOwn(value, '__proto__') && Object.entries(value);
+    const getters = ['status', 'statusText', 'url'].filter((name) => name in value);
+    return this.#selectErrorFields(value, [...Object.keys(value), ...getters], refs);
+  }
+
+  #selectErrorFields(error: object, own: readonly string[], refs?: Refs): ReturnType<typeof selectFields> {
+    if (this.#selecting.has(error)) return [];
+    const inherited = ['name', 'message', 'code', 'cause'].filter((name) => name in error);
+    this.#selecting.add(error);
+    const fields = selectFields(error, [...new Set([...own, ...inherited])], (one) =>
+      this.canStore(one, refs),
+    );
+    this.#selecting.delete(error);
+    return fields;
+  }
+
+  /** Serializes a Temporal value. devalue's own support is not used, because it needs a global `Temporal` to decode. */
+  #reduceTemporal(value: object): StoredTemporal | Refused | null {
+    const name = temporalNameOf(value);
+    if (name === null) return null;
+    const advice = 'write meta: { classes: { Temporal } }';
+    return (
+      this.#temporal.encode(name, value) ?? new Refused(`it is a Temporal.${name} of a polyfill; ${advice}`)
+    );
+  }
+
+  #create({ $class, $data }: Fields): object {
+    const given = this.#byName.get(String($class));
+    if (given === undefined) throw new Error(`it holds an instance of ${$class}, which meta.classes lacks`);
+    if (typeof given !== 'function') return given.decode($data as never);
+    const isErrorClass = given === Error || given.prototype instanceof Error;
+    return isErrorClass ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
+  }
+}
+
+/**
+ * Decodes a stored value for display, without running user code. Class instances become plain objects, and actor refs
+ * become addresses.
+ * @returns undefined if the text cannot be decoded this way
+ */
+export function decodePlain(text: string): unknown {
+  if (!text.startsWith(RICH)) return JSON.parse(text);
+  try {
+    return parse(text.slice(RICH.length), {
+      Ref: (address) => address,
+      Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
+      Temporal: ([, text]) => text,
+      Buffer: ([base64]) => base64,
+      Entries: Object.fromEntries,
+    });
+  } catch {
+    return undefined;
+  }
+}
+
+function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
+  for (const [stored, field] of Object.entries(fields)) {
+    const name = stored.startsWith('$') ? stored.slice(1) : stored;
+    define(instance, name, field, !($hidden as string[]).includes(name));
+  }
+}
+
+function classOf(given: Class | CustomClass): Class {
+  return typeof given === 'function' ? given : given?.class;
+}
+
+function hasOnlyPublicFields(given: Class): boolean {
+  if (CONTAINERS.some((container) => given.prototype instanceof container)) return false;
+  for (let one = given; typeof one === 'function'; one = Object.getPrototypeOf(one))
+    if (/this\.#|[cC]lassPrivateField|__private(?:Add|Get)/.test(Function.prototype.toString.call(one)))
+      return false;
+  return true;
+}
+
+function checkContainer(value: object): Refused | null {
+  const container = CONTAINERS.find((one) => value instanceof one);
+  if (container === undefined) return null;
+  if (Object.getPrototypeOf(value) !== container.prototype) return new Refused(explainRefusal(value));
+  const added = Object.keys(value).find((name) => container !== Array || !/^\d+$/.test(name));
+  return added === undefined
+    ? null
+    : new Refused(`this ${container.name} has the field "${added}"; keep that beside it`);
+}
+
+function explainRefusal(value: unknown): string {
+  if (value instanceof Refused) return value.what;
+  if (typeof value !== 'object' || value === null) return `it is a ${typeof value}; keep data in its place`;
+  if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
+  if (isPlain(value)) return 'it has a symbol as a key; use a string';
+  if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';
+  const { name = 'a class' } = value.constructor ?? {};
+  return `it is an instance of ${name}; add the class to meta.classes, or keep its data in plain fields`;
+}
+
+function isPlain(value: object): boolean {
+  return Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function isBuffer(value: object): value is Buffer {
+  return typeof Buffer === 'function' && Buffer.isBuffer(value);
+}
+
+/**
+ * Reports whether a value survives a JSON round trip unchanged. A value that references the same object twice does not,
+ * because JSON would turn that object into two independent copies.
+ */
+export function isJson(value: unknown, seen: Set<object> = new Set()): value is Json {
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
+  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean';
+  if (value === null) return true;
+  if (seen.has(value)) return false;
+  seen.add(value);
+  const names = Object.keys(value);
+  if (Array.isArray(value)) {
+    if (Object.getPrototypeOf(value) !== Array.prototype || names.length !== value.length) return false;
+    for (const item of value) if (!isJson(item, seen)) return false;
+    return true;
+  }
+  if (!isPlain(value) || isRejection(value) || Object.getOwnPropertySymbols(value).length > 0) return false;
+  for (const name of names) if (!isJson((value as Fields)[name], seen)) return false;
+  return true;
+}
+
+/** Returns a message for any thrown value, even one that is not an `Error`. Credentials in it are hidden. */
+export function describeError(error: unknown): string {
+  try {
+    const { message } = (error ?? {}) as { readonly message?: unknown };
+    if (typeof message === 'string') return hideCredentials(message);
+    return hideCredentials(typeof error === 'object' ? plainText(error) : String(error));
+  } catch {
+    return 'a value that cannot be shown';
+  }
+}

@@ -1,0 +1,67 @@
+import { formatName } from '../step/step.ts';
+import type { Outbox } from './outbox.ts';
+import type { OwnerHost } from './ports.ts';
+import type { Job, JobQueue } from './queue.ts';
+
+type BackPressureHost = Pick<OwnerHost, 'timers' | 'notify'> & {
+  readonly queue: JobQueue;
+  readonly outbox: Outbox;
+};
+
+/** An actor that is waiting because its step sent an event to a full mailbox. */
+type Sender = { readonly receiver: string; hasChanged(): boolean; resume(): void };
+
+const TIMER = 'full mailboxes';
+/** How often to check whether full mailboxes have room. Polling is needed because another process may own them. */
+const POLL_MS = 250;
+
+/** Blocks actors that send to a full mailbox until it has room. Their steps then run again. */
+export class BackPressure {
+  readonly #host: BackPressureHost;
+  readonly #senders = new Map<string, Sender>();
+  /** The receivers whose full mailbox has been logged, so that each is logged only once. */
+  readonly #logged = new Set<string>();
+
+  constructor(host: BackPressureHost) {
+    this.#host = host;
+  }
+
+  /** Delays the actor's incoming messages until the mailbox of `receiver` has room. Its other events still run. */
+  holdMessage(name: string, receiver: string): void {
+    const resume = () => this.#host.outbox.resume(name);
+    this.#add(`message ${name}`, { receiver, hasChanged: () => false, resume });
+  }
+
+  /** Blocks the job's actor until the mailbox of `receiver` has room. The actor can still be paused or deleted. */
+  holdJob(job: Job, receiver: string): void {
+    const { actor } = job;
+    const { row } = actor;
+    const hasChanged = () => actor.queue[0] !== job || actor.row !== row;
+    this.#add(`job ${job.id}`, { receiver, hasChanged, resume: () => this.#host.queue.schedule(actor) });
+  }
+
+  stop(): void {
+    this.#host.timers.clear(TIMER);
+  }
+
+  #add(key: string, sender: Sender): void {
+    const { timers, notify } = this.#host;
+    const { receiver } = sender;
+    if (this.#senders.size === 0) timers.set(TIMER, POLL_MS, () => this.#poll());
+    this.#senders.set(key, sender);
+    if (this.#logged.has(receiver)) return;
+    this.#logged.add(receiver);
+    const text = `too many events wait for ${formatName(receiver)}, so the actors that send it more wait, too`;
+    notify({ kind: 'full mailbox', actor: receiver, text });
+  }
+
+  #poll(): void {
+    const { outbox, timers } = this.#host;
+    for (const [key, sender] of [...this.#senders]) {
+      if (outbox.isFull(sender.receiver) && !sender.hasChanged()) continue;
+      this.#senders.delete(key);
+      sender.resume();
+    }
+    if (this.#senders.size > 0) timers.set(TIMER, POLL_MS, () => this.#poll());
+  }
+}

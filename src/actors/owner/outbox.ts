@@ -1,0 +1,306 @@
+import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { Notice } from '../../protocol/notice.ts';
+import { counted } from '../../util/format.ts';
+import type { JobCause } from '../executor/protocol.ts';
+import { type Edit, formatName, type StepResult } from '../step/step.ts';
+import type { ActorStore } from './store.ts';
+
+/** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
+const FULL = { messages: 100_000, characters: 1_000_000_000 } as const;
+/** The limit on messages loaded into memory, for all receivers together. Each batch may exceed it by one message. */
+const IN_MEMORY = { messages: 4096, characters: 16_000_000 } as const;
+/** The fraction of the free memory budget that one batch may use, so that a busy receiver cannot starve the others. */
+const WINDOW_SHARE = 1 / 16;
+
+/** A batch of one receiver's messages, from the time it is read from the store until its deliveries are committed. */
+type Window = {
+  /** The number of messages in the batch whose delivery has not finished. */
+  open: number;
+  /** The batch's share of the memory budget, in messages and in characters. */
+  messages: number;
+  characters: number;
+  /** Set if delivery has stopped for the rest of the batch. Those messages stay in the store. */
+  isHolding: boolean;
+};
+
+/** The message counts and the delivery state for one receiver. The messages themselves are in the store. */
+type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] } & {
+  /** Whether there are dead letters that this owner has not yet tried to redeliver. */
+  hasUntried: boolean;
+  /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
+  tried: string | null;
+  /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
+  isBlocked: boolean;
+  /** The number of uncommitted changes that discard messages of this mailbox. */
+  discards: number;
+  window: Window | null;
+  /** The dead-letter reasons already logged for this receiver, so that each is logged only once. */
+  logged?: Set<string>;
+};
+
+/** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
+type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'discarded'>;
+
+export type OutboxHost = {
+  /**
+   * Queues a job that delivers the message. The jobs of one receiver must run in order.
+   * @returns false if queuing is delayed. The batch then ends with this message, so that no later one overtakes it
+   */
+  deliver(message: OutboxMessage): boolean;
+  notify(notice: Notice): void;
+};
+
+/**
+ * Delivers the messages between top-level actors (the transactional outbox pattern). A message is stored atomically
+ * with the sender's step and deleted atomically with the receiver's step, so it is processed exactly once. Each
+ * receiver gets its messages in commit order. If it cannot process one yet, all later ones wait.
+ *
+ * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`Window`). It
+ * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
+ *
+ * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
+ * arrives only with a new owner, so each owner retries each dead letter once, before other messages.
+ */
+export class Outbox {
+  readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
+  readonly #host: OutboxHost;
+  readonly #mailboxes = new Map<string, Mailbox>();
+  /** The mailboxes that have messages to load and are waiting for memory budget, oldest first. */
+  readonly #ready = new Set<Mailbox>();
+  readonly #free: { messages: number; characters: number } = { ...IN_MEMORY };
+  #isFilling = false;
+
+  constructor(store: Pick<ActorStore, 'readMessages' | 'share'>, host: OutboxHost) {
+    this.#store = store;
+    this.#host = host;
+  }
+
+  /** The names of the actors whose mailboxes are full. */
+  get full(): readonly string[] {
+    return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
+  }
+
+  /** The total number of messages waiting for delivery, and the total number of dead letters (`undelivered`). */
+  get counts(): { readonly waiting: number; readonly undelivered: number } {
+    const counts = { waiting: 0, undelivered: 0 };
+    for (const { waiting, undelivered } of this.#mailboxes.values()) {
+      counts.waiting += waiting;
+      counts.undelivered += undelivered;
+    }
+    return counts;
+  }
+
+  /** Adds newly stored messages to their receivers' counts, and starts delivering them. */
+  add(arrivals: readonly MailboxCounts[]): void {
+    for (const { to, waiting, characters, undelivered } of arrivals) {
+      const mailbox = this.#mailboxes.get(to) ?? createMailbox(to);
+      this.#mailboxes.set(to, mailbox);
+      mailbox.waiting += waiting;
+      mailbox.characters += characters;
+      mailbox.undelivered += undelivered;
+      mailbox.hasUntried ||= undelivered > 0;
+      this.#schedule(mailbox);
+    }
+    this.#fill();
+  }
+
+  /** Reports whether an actor's mailbox is full, even if another process owns the actor. */
+  isFull(name: string): boolean {
+    return this.#isFull(name) || this.#store.share?.isFull(name) === true;
+  }
+
+  /** Resumes delivery to an actor that earlier could not process its next message. */
+  resume(name: string): void {
+    const mailbox = this.#mailboxes.get(name);
+    if (!mailbox?.isBlocked) return;
+    mailbox.isBlocked = false;
+    this.#schedule(mailbox);
+    this.#fill();
+  }
+
+  /** Reports whether delivery to this actor has stopped, so that its queued messages must stay in the store. */
+  isHolding(name: string): boolean {
+    return this.#mailboxes.get(name)?.window?.isHolding === true;
+  }
+
+  /**
+   * Updates the actor's mailbox with a job's result, before that result is committed.
+   * @returns the changes to the actor's stored messages that the commit must include, or null if there are none
+   */
+  settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
+    const isDeletion = cause.type === 'remove' && result.refusal === undefined;
+    let mailbox = this.#mailboxes.get(name);
+    if (cause.type === 'message') return this.#settleMessage(mailbox as Mailbox, cause.message, result);
+    if (result.isDiscarding || (isDeletion && mailbox !== undefined)) {
+      mailbox ??= createMailbox(name);
+      this.#mailboxes.set(name, mailbox);
+      // If the deleted actor was blocked, drop its waiting messages too. They would recreate it and block it again.
+      const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'undelivered';
+      if (isDeletion) this.#logLoss(mailbox, discarded);
+      mailbox.discards += 1;
+      mailbox.isBlocked = false;
+      if (mailbox.window !== null) mailbox.window.isHolding = true;
+      return { discarded };
+    }
+    if (result.emitted !== undefined) this.resume(name);
+    return null;
+  }
+
+  /**
+   * Updates the mailbox counts after a job has finished, and continues delivery.
+   * @param change the committed changes that `settle` returned for the job
+   */
+  finish(name: string, cause: JobCause | Edit, change: MailboxChange = {}): void {
+    if (cause.type !== 'message' && change.discarded === undefined) return;
+    const mailbox = this.#mailboxes.get(name) as Mailbox;
+    if (cause.type === 'message') {
+      countDelivery(mailbox, cause.message, change);
+      const window = mailbox.window as Window;
+      window.open -= 1;
+      if (window.open === 0) this.#close(mailbox);
+    } else {
+      Object.assign(mailbox, { undelivered: 0, hasUntried: false, tried: null });
+      if (change.discarded === 'all') Object.assign(mailbox, { waiting: 0, characters: 0 });
+      mailbox.discards -= 1;
+    }
+    this.#schedule(mailbox);
+    this.#fill();
+  }
+
+  /** Forgets the mailboxes for which `isKept` returns false. Their messages remain in the store. */
+  retain(isKept: (name: string) => boolean): void {
+    for (const [name, mailbox] of this.#mailboxes) {
+      if (isKept(name)) continue;
+      this.#close(mailbox);
+      this.#ready.delete(mailbox);
+      this.#mailboxes.delete(name);
+    }
+    this.#fill();
+  }
+
+  #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
+    if (result.isHeld) {
+      const window = mailbox.window as Window;
+      mailbox.isBlocked ||= !window.isHolding;
+      window.isHolding = true;
+      return null;
+    }
+    if (result.unknown === undefined) return { taken: [message.id] };
+    this.#log(mailbox, message, result.unknown);
+    if (!message.isUndelivered) return { kept: [message.id] };
+    mailbox.tried = message.id;
+    return null;
+  }
+
+  #log(mailbox: Mailbox, { from, to }: OutboxMessage, reason: string): void {
+    mailbox.logged ??= new Set();
+    if (mailbox.logged.has(reason)) return;
+    mailbox.logged.add(reason);
+    const text = `${formatName(to)} keeps an event from ${formatName(from)} as undelivered: ${reason}. Deploy code that knows the event, or discard it`;
+    this.#host.notify({ kind: 'undelivered event', actor: to, text });
+  }
+
+  #logLoss({ to, waiting, undelivered }: Mailbox, discarded: MailboxChange['discarded']): void {
+    const count = undelivered + (discarded === 'all' ? waiting : 0);
+    if (count === 0) return;
+    const text = `${formatName(to)} is deleted with ${counted(count, 'undelivered event')}`;
+    this.#host.notify({ kind: 'undelivered event', actor: to, text });
+  }
+
+  #isFull(name: string): boolean {
+    const { waiting = 0, characters = 0 } = this.#mailboxes.get(name) ?? {};
+    return waiting >= FULL.messages || characters >= FULL.characters;
+  }
+
+  /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
+  #schedule(mailbox: Mailbox): void {
+    const isBusy = mailbox.window !== null || mailbox.discards > 0;
+    if (!isBusy && !mailbox.isBlocked && (mailbox.waiting > 0 || mailbox.hasUntried)) {
+      this.#ready.add(mailbox);
+      return;
+    }
+    this.#ready.delete(mailbox);
+    if (!isBusy && mailbox.waiting + mailbox.undelivered === 0) this.#mailboxes.delete(mailbox.to);
+  }
+
+  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store answers synchronously. */
+  #fill(): void {
+    if (this.#isFilling) return;
+    this.#isFilling = true;
+    for (const mailbox of this.#ready) {
+      if (this.#free.messages <= 0 || this.#free.characters <= 0) break;
+      this.#ready.delete(mailbox);
+      if (mailbox.discards === 0) this.#open(mailbox);
+    }
+    this.#isFilling = false;
+  }
+
+  #open(mailbox: Mailbox): void {
+    const { to, hasUntried: isUndelivered, tried } = mailbox;
+    const count = isUndelivered ? mailbox.undelivered : mailbox.waiting;
+    const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
+    const characters = Math.ceil(this.#free.characters * WINDOW_SHARE);
+    const window: Window = { open: 0, messages: 0, characters: 0, isHolding: false };
+    mailbox.window = window;
+    this.#resize(window, limit, isUndelivered ? characters : estimateSize(mailbox, limit, characters));
+    const after = isUndelivered ? tried : null;
+    this.#store.readMessages({ to, isUndelivered, after, limit, characters }, (messages) => {
+      if (mailbox.window !== window) return;
+      window.open = messages.length;
+      const size = messages.reduce((sum, { event }) => sum + event.length, 0);
+      this.#resize(window, messages.length, size);
+      const last = messages.findIndex((message) => !this.#host.deliver(message));
+      if (last !== -1) window.open = last + 1;
+      if (messages.length === 0) {
+        Object.assign(mailbox, isUndelivered ? { hasUntried: false } : { waiting: 0, characters: 0 });
+        this.#close(mailbox);
+        this.#schedule(mailbox);
+      }
+      this.#fill();
+    });
+  }
+
+  #close(mailbox: Mailbox): void {
+    if (mailbox.window !== null) this.#resize(mailbox.window, 0, 0);
+    mailbox.window = null;
+  }
+
+  #resize(window: Window, messages: number, characters: number): void {
+    this.#free.messages -= messages - window.messages;
+    this.#free.characters -= characters - window.characters;
+    window.messages = messages;
+    window.characters = characters;
+  }
+}
+
+function createMailbox(to: string): Mailbox {
+  return {
+    to,
+    waiting: 0,
+    characters: 0,
+    undelivered: 0,
+    hasUntried: false,
+    tried: null,
+    isBlocked: false,
+    discards: 0,
+    window: null,
+  };
+}
+
+/** Estimates the characters to reserve for a batch before reading it. A batch has at least one message, of any size. */
+function estimateSize({ waiting, characters }: Mailbox, limit: number, share: number): number {
+  const mean = characters / waiting;
+  return Math.ceil(Math.max(mean, Math.min(share, limit * mean)));
+}
+
+/** Updates the counts after a committed delivery. They are clamped at 0, because a discard may have reset them. */
+function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }: MailboxChange): void {
+  if (taken === undefined && kept === undefined) return;
+  if (message.isUndelivered) {
+    mailbox.undelivered = Math.max(0, mailbox.undelivered - 1);
+    return;
+  }
+  mailbox.waiting = Math.max(0, mailbox.waiting - 1);
+  mailbox.characters = Math.max(0, mailbox.characters - message.event.length);
+  if (kept !== undefined) mailbox.undelivered += 1;
+}

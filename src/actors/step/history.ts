@@ -1,0 +1,102 @@
+import type { ActorChange, ActorRow, StoredStep } from '../../../machines/durable/changes.ts';
+import { richText } from '../../protocol/rich-json.ts';
+import { replaceObjects } from '../../util/containers.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
+import { isError, selectFields } from '../model/error-fields.ts';
+import { listInvocations, splitName } from '../model/record.ts';
+import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
+import type { Cause, Edit, StepResult } from './step.ts';
+
+/**
+ * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it
+ * describes. The entry format is documented in docs/http.md.
+ */
+
+/** The default history size per actor: 100 steps, or fewer if they would exceed the character limit. */
+const DEFAULT_LIMIT = { steps: 100, characters: 4_000_000 } as const;
+/**
+ * The maximum length of an event in the history, in characters. For longer events, only the type is recorded. Events
+ * sent over HTTP are always shorter than this.
+ */
+const MAX_EVENT_LENGTH = 1100 * 1024;
+
+/**
+ * Builds the history entry for a step. This may run user code, such as a `toJSON` method.
+ * @param before the actor's row before the step
+ */
+export function buildHistoryStep(
+  types: ActorTypes,
+  name: string,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  { row, event, emitted = '', isIgnored }: StepResult,
+  timeMs: number,
+): NonNullable<ActorChange['step']> {
+  const limit = types.get(splitName(name)[0])?.historySteps ?? null;
+  if (limit === 0) return { cause: '', limit };
+  const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
+  const ignored = isIgnored ? ',"ignored":true' : '';
+  const text = `"time":${timeMs},"cause":"${cause.type}"${from}${ignored},"event":${formatEvent(types, cause, before, event)}`;
+  const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.view.length ?? 0) + emitted.length);
+  return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
+}
+
+/** Serializes a history entry as JSON. */
+export function formatHistoryItem(index: number, { cause, view, emitted }: StoredStep): string {
+  return `{"index":${index},${cause === '' ? '' : `${cause},`}${view.slice(1, -1)},"emitted":${emitted}}`;
+}
+
+function formatEvent(
+  types: ActorTypes,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  event: StepResult['event'],
+): string {
+  // Prefer the event's original text, because the machine may have modified the event object.
+  const sent =
+    cause.type === 'send'
+      ? cause.event
+      : cause.type === 'message'
+        ? (cause.checked?.event ?? cause.message.event)
+        : '';
+  const isPlain = sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH;
+  if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : sent;
+  let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
+  try {
+    shown = describeEvent(types, cause, before, event) ?? shown;
+    const text = richText(hideSecrets(types, shown));
+    if (text.length <= MAX_EVENT_LENGTH) return text;
+  } catch {
+    // The event cannot be serialized as JSON. Fall through and record only its type.
+  }
+  return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
+}
+
+/** Removes credentials from an event before it enters the history. Errors and HTTP responses can contain them. */
+function hideSecrets<T>({ codec }: ActorTypes, event: T): T {
+  return replaceObjects(codec.cleanErrors(event), (one) => {
+    const isExchange = 'headers' in one && ('request' in one || 'config' in one || 'req' in one);
+    if (!isExchange || isError(one)) return one;
+    const names = Object.keys(one).filter((name) => !name.startsWith('_'));
+    return Object.fromEntries(selectFields(one, names, (value) => codec.canStore(value)));
+  });
+}
+
+/**
+ * Returns the step's event in the form that XState users know, such as `xstate.done.actor.*`, or undefined if it has
+ * none.
+ */
+function describeEvent(
+  { codec }: ActorTypes,
+  cause: Cause | Edit,
+  before: ActorRow | null,
+  event: StepResult['event'],
+): StepResult['event'] {
+  if (cause.type === 'create')
+    return { type: 'xstate.init', input: cause.input === undefined ? undefined : codec.decode(cause.input) };
+  if (cause.type !== 'invocation' || (event?.type !== RESOLVED && event?.type !== REJECTED)) return event;
+  const id = listInvocations(before).find(({ key }) => key === cause.from)?.id;
+  return event.type === RESOLVED
+    ? { type: `xstate.done.actor.${id}`, output: event.data }
+    : { type: `xstate.error.actor.${id}`, error: event.data };
+}

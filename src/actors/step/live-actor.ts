@@ -1,0 +1,408 @@
+import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
+import { replaceObjects } from '../../util/containers.ts';
+import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
+import { type Invocation, splitName, type TimerRecord } from '../model/record.ts';
+import { plainText, type Refs, refusing } from '../model/values.ts';
+import type { Actor } from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate-internals.ts';
+
+/** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
+export type Address = readonly [name: string, child?: string];
+
+/** The clock, identifiers and callbacks that the runtime provides to a step. */
+export type StepContext = {
+  /** The wall-clock time of the step, in Unix milliseconds. */
+  readonly nowMs: number;
+  /** Reads the current wall-clock time. If omitted, time stays at `nowMs` for the whole step. */
+  readonly wallMs?: () => number;
+  readonly epoch: string;
+  /**
+   * A unique id for this step, used to derive the keys of its timers, children and messages. It is the empty string in
+   * the model checker (`actorum check`).
+   */
+  readonly token: string;
+  /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
+  readonly traceparent?: string;
+  /** Receives the output of XState's `log` action. */
+  log(name: string, text: string): void;
+  /**
+   * Receives an event that user code sends after the step has ended, from an invocation or an asynchronous action.
+   * @param from the key of the sending invocation, or null if the sender is not an invocation
+   */
+  sendLater(
+    name: string,
+    from: string | null,
+    to: Address,
+    event: AnyEventObject,
+    traceparent?: string,
+  ): void;
+};
+
+/** Returns a `StepContext` for loading an actor without running a step. It discards log lines and sent events. */
+export function createIdleContext(nowMs: number): StepContext {
+  return { nowMs, epoch: '', token: 'read', log() {}, sendLater() {} };
+}
+
+export type LiveTimer = { -readonly [Field in keyof TimerRecord]: TimerRecord[Field] } & {
+  readonly event: AnyEventObject;
+};
+
+/** A child actor's original, unwrapped logic, and its progress record if it is an invocation. */
+export type LiveChild = { logic: AnyActorLogic; invocation?: Invocation | undefined };
+
+/**
+ * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
+ */
+const MAX_MICROSTEPS = 100_000;
+const SWEEP_EVERY = 1000;
+const ADDRESS = Symbol('address');
+
+/**
+ * An in-memory XState actor and its children, created to run a single step. Instead of setting timers, starting
+ * invocations or messaging other top-level actors, it records these effects so that they can be committed first.
+ * `persistence.ts` loads and saves it.
+ */
+export class LiveActor implements xstate.SystemHost, Refs {
+  readonly types: ActorTypes;
+  readonly type: ActorType;
+  readonly name: string;
+  readonly root: Actor;
+  /** All descendants of the root actor, in creation order. */
+  readonly children = new Map<Actor, LiveChild>();
+  timers: LiveTimer[] = [];
+  /** The number of children spawned without an explicit id. Used to generate their ids. */
+  spawned = 0;
+  readonly emitted: AnyEventObject[] = [];
+  /** The events that this step has sent to other top-level actors. */
+  readonly outgoing: (readonly [to: Address, event: AnyEventObject])[] = [];
+  readonly forCallbacks: (readonly [key: string, event: AnyEventObject])[] = [];
+  /**
+   * The notifications that the actor and its children produced for subscribers and listeners during this step, in
+   * order.
+   */
+  readonly notifications: (readonly [
+    Actor,
+    kind: 'next' | 'error' | 'complete' | 'emit',
+    value?: unknown,
+  ])[] = [];
+  /**
+   * Determines what happens when an event is sent:
+   * - `loading`, `discarded`: the event is dropped.
+   * - `stepping`: the event is delivered as part of the current step.
+   * - `ended`: the event is queued to trigger a later step.
+   */
+  phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
+  readonly #context: StepContext;
+  #remote: Map<string, object> | null = null;
+  /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
+  #later: Map<string, WeakRef<object>> | null = null;
+  /** The actors that took a transition for the event being delivered. */
+  #moved: Actor[] = [];
+  #microsteps = 0;
+  #keys = 0;
+  /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
+  readonly #newTimers: LiveTimer[] = [];
+  #delaysFromMs: number;
+  /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
+  #unknown: string | null = null;
+  #fault: Error | null = null;
+
+  constructor(types: ActorTypes, type: ActorType, name: string, context: StepContext) {
+    this.types = types;
+    this.type = type;
+    this.name = name;
+    this.#context = context;
+    this.#delaysFromMs = context.nowMs;
+    this.root = xstate.createRoot(name, type.systemId, this);
+    this.#observe(this.root);
+    if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
+  }
+
+  /** Starts the machine in its initial state. Rethrows any error from the machine. */
+  create(input: unknown): void {
+    xstate.initialize(this.root, this.type.machine, input);
+    this.root.start();
+    this.#check();
+  }
+
+  /**
+   * Delivers an event to this actor or one of its children, or records it as an outgoing message to another actor.
+   * Rethrows any error from the machine.
+   * @returns false if the event was for the root actor and triggered no transition
+   */
+  deliver(to: Address, event: AnyEventObject): boolean {
+    this.#moved = [];
+    this.#route(to, event);
+    this.#check();
+    return this.#moved.includes(this.root) || to[0] !== this.name || to[1] !== undefined;
+  }
+
+  /**
+   * Delivers an event to the root or a child. Rethrows any error from the machine.
+   * @returns false if the receiver has ended, or is a machine that took no transition
+   */
+  offer(receiver: Actor, event: AnyEventObject): boolean {
+    if (!xstate.isRunning(receiver)) return false;
+    this.deliver(this.#addressOfKey(this.keyOf(receiver)), event);
+    return this.#moved.includes(receiver) || xstate.machineOf(receiver.logic) === null;
+  }
+
+  /**
+   * Removes a timer and delivers its event. Rethrows any error from the machine. If the machine does not know the event
+   * type, the event goes to the outbox, where it waits as a dead letter for a later deploy.
+   */
+  fire(timer: LiveTimer): true {
+    this.timers = this.timers.filter((one) => one !== timer);
+    // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
+    for (const one of this.timers)
+      if (one.id !== undefined && one.id === timer.id && one.from === timer.from) one.isShadowed = true;
+    const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
+    if (this.lacksEventOf(timer)) this.outgoing.push([to, timer.event]);
+    else this.deliver(to, timer.event);
+    return true;
+  }
+
+  /** True if the timer's receiver is this actor or one of its child machines, and does not know the event type at all. */
+  lacksEventOf({ id, from, to, event }: LiveTimer): boolean {
+    if ((to !== undefined && to[0] !== this.name) || id?.startsWith('xstate.after.')) return false;
+    const receiver = this.findActor(to === undefined ? from : to[1]);
+    const machine = receiver && xstate.isRunning(receiver) ? xstate.machineOf(receiver.logic) : null;
+    return machine !== null && !knowsEvent(machine, event.type);
+  }
+
+  /** Returns the child with the given key, or undefined if there is none. Returns the root if `key` is undefined. */
+  findActor(key: string | undefined): Actor | undefined {
+    if (key === undefined) return this.root;
+    for (const child of this.children.keys()) if (child.sessionId === key) return child;
+    return undefined;
+  }
+
+  /** Returns a child's key, or undefined for the root actor. */
+  keyOf(actor: Actor | undefined): string | undefined {
+    return actor === this.root ? undefined : actor?.sessionId;
+  }
+
+  /** Returns the machine of the child's nearest ancestor that is a state machine. */
+  machineAbove(child: Actor): AnyStateMachine {
+    const parent = xstate.parentOf(child) as Actor;
+    return xstate.machineOf(parent.logic) ?? this.machineAbove(parent);
+  }
+
+  /**
+   * Registers a child. If it is a promise, callback or observable, its logic is wrapped so that the asynchronous work
+   * does not start during the step.
+   */
+  adopt(child: Actor, logic: AnyActorLogic, stored?: Invocation): void {
+    const kind = xstate.detectInvocationKind(logic);
+    const { nowMs, epoch, traceparent } = this.#context;
+    const invocation =
+      kind === null
+        ? undefined
+        : { ...(stored ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
+    this.children.set(child, { logic, invocation });
+    const forward = (event: AnyEventObject) => void this.forCallbacks.push([child.sessionId, event]);
+    child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
+  }
+
+  onActor(child: Actor): void {
+    if (this.phase === 'ended')
+      throw new Error(`${this.name} gets children only within its steps; call createActor without "parent"`);
+    if (!this.types.environment.runsActions) xstate.skipOwnActions(child);
+    this.#observe(child);
+    if (this.phase !== 'stepping') return;
+    const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
+    const key = this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
+    xstate.identify(child, id, key);
+    this.adopt(child, child.logic);
+  }
+
+  onMicrostep(actor: Actor, isTaken: boolean): void {
+    if (isTaken && this.#moved.at(-1) !== actor) this.#moved.push(actor);
+    this.#microsteps += 1;
+    if (this.#microsteps <= MAX_MICROSTEPS) return;
+    this.#fault ??= new Error(
+      `it takes more than ${MAX_MICROSTEPS} transitions at once, and probably never rests`,
+    );
+    throw this.#fault;
+  }
+
+  /**
+   * Fails the step if `sendTo` targets an unknown actor type. Otherwise XState would silently deliver the event back to
+   * the sender.
+   */
+  onSendTo(actor: Actor, to: unknown): void {
+    if (to !== actor || this.#unknown === null) return;
+    const [type] = splitName(this.#unknown);
+    this.#fault ??= new Error(`it sends an event to ${this.#unknown}, and there is no actor type "${type}"`);
+  }
+
+  find(systemId: string): unknown {
+    if (typeof systemId !== 'string' || !systemId.includes('/')) return undefined;
+    const name = this.types.resolveAddress(systemId);
+    this.#unknown = name === null ? systemId : null;
+    return name === null ? undefined : this.refOf([name]);
+  }
+
+  relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void {
+    if (this.phase === 'loading' || this.phase === 'discarded') return;
+    const to = this.addressOf(target);
+    // The target is not a durable actor, but one that user code created with `createActor`. Deliver directly.
+    if (to === undefined) return xstate.post(target, event);
+    if (this.phase === 'stepping') return this.#route(to, event);
+    const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
+    // Copy the event, because it is processed later. XState normally delivers events synchronously, so the sender may
+    // modify the object as soon as `send` returns.
+    this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
+  }
+
+  schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void {
+    if (delayMs === Number.POSITIVE_INFINITY) return;
+    const to = this.addressOf(target);
+    if (to === undefined) throw new Error(`it delays ${event.type} for an actor that it has not spawned`);
+    const from = this.keyOf(source);
+    const ms = Math.max(0, delayMs) || 0;
+    this.#followClock();
+    const timer: LiveTimer = {
+      key: this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
+      dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
+      event,
+    };
+    if (id !== undefined) timer.id = String(id);
+    if (from !== undefined) timer.from = from;
+    if (target !== source) timer.to = to as readonly string[];
+    if (id !== undefined)
+      for (const one of this.timers) if (one.id === timer.id && one.from === from) one.isShadowed = true;
+    this.#newTimers.push(timer);
+    this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
+  }
+
+  cancel(source: Actor, id?: string): void {
+    const from = this.keyOf(source);
+    this.timers = this.timers.filter(
+      (one) => one.from !== from || one.isShadowed || (id !== undefined && one.id !== id),
+    );
+  }
+
+  log(...parts: unknown[]): void {
+    this.#context.log(
+      this.name,
+      parts.map((part) => (typeof part === 'string' ? part : plainText(part))).join(' '),
+    );
+  }
+
+  addressOf(value: object): (Address & readonly string[]) | undefined {
+    if (Object(value) !== value)
+      throw new Error(
+        `it sends an event to ${String(value)}, which is no actor ref; system.get('type/id') gives one`,
+      );
+    if (ADDRESS in value) return value[ADDRESS] as never;
+    const host = xstate.hostOf(value);
+    return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;
+  }
+
+  /** Returns an actor ref for an address. A ref to another top-level actor supports `send`, but not `getSnapshot`. */
+  refOf(address: readonly string[]): object {
+    const [name = '', key] = address;
+    const own = name === this.name ? this.findActor(key) : undefined;
+    if (own !== undefined) return own;
+    this.#remote ??= new Map();
+    const sessionId = key ?? name;
+    const ref = this.#remote.get(sessionId) ??
+      this.#later?.get(sessionId)?.deref() ?? {
+        [ADDRESS]: address,
+        id: sessionId,
+        sessionId,
+        send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
+        toJSON: () => ({ xstate$$type: 1, id: sessionId }),
+        getSnapshot: refusing(
+          () =>
+            new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
+        ),
+      };
+    this.#remote.set(sessionId, ref);
+    return ref;
+  }
+
+  /**
+   * Replaces the actor refs in `value` with this in-memory copy's own refs. Each step and each invocation has its own
+   * copy of the actor. XState compares refs by identity, so a copy must see only one ref per actor.
+   */
+  withOwnRefs<T>(value: T): T {
+    return replaceObjects(value, (one) => {
+      const address = this.addressOf(one);
+      if (address === undefined) return one;
+      const own = address[0] === this.name ? this.findActor(address[1]) : undefined;
+      return own ?? (this.phase === 'ended' ? this.#remember(one as Actor) : this.refOf(address));
+    });
+  }
+
+  /** Returns the first ref seen with this `sessionId`. Refs are held weakly, because a callback may run for days. */
+  #remember(ref: Actor): object {
+    this.#later ??= new Map();
+    const known = this.#remote?.get(ref.sessionId) ?? this.#later.get(ref.sessionId)?.deref();
+    if (known !== undefined) return known;
+    this.#later.set(ref.sessionId, new WeakRef(ref));
+    if (this.#later.size % SWEEP_EVERY === 0)
+      for (const [sessionId, weak] of this.#later)
+        if (weak.deref() === undefined) this.#later.delete(sessionId);
+    return ref;
+  }
+
+  /**
+   * Subscribes to an actor to record its notifications and emitted events. The subscription includes an error handler,
+   * because without one XState would rethrow the actor's errors asynchronously.
+   */
+  #observe(actor: Actor): void {
+    const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
+      if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
+    };
+    actor.subscribe({
+      next: (snapshot) => note('next', snapshot),
+      error: (error) => note('error', error),
+      complete: () => note('complete'),
+    });
+    actor.on('*', (event) => {
+      if (actor === this.root) this.emitted.push(event);
+      note('emit', event);
+    });
+  }
+
+  /**
+   * Makes the step's timers count from the current time, because the machine may have computed a delay from
+   * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
+   */
+  #followClock(): void {
+    const passedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
+    if (passedMs <= 0) return;
+    this.#delaysFromMs += passedMs;
+    for (const timer of this.#newTimers) timer.dueMs += passedMs;
+    this.timers.sort((a, b) => a.dueMs - b.dueMs);
+  }
+
+  #addressOfKey(key: string | undefined): Address {
+    return key === undefined ? [this.name] : [this.name, key];
+  }
+
+  #route(to: Address, event: AnyEventObject): void {
+    if (to[0] !== this.name) return void this.outgoing.push([to, event]);
+    const actor = this.findActor(to[1]);
+    if (actor !== undefined) xstate.post(actor, event);
+  }
+
+  /**
+   * Generates a unique key for a timer or child. In `actorum check`, where the step token is empty, it uses the lowest
+   * unused number so that identical states produce identical rows.
+   */
+  #createKey(prefix: string, isUsed: (key: string) => boolean): string {
+    const { token } = this.#context;
+    let number = token === '' ? 0 : this.#keys++;
+    while (token === '' && isUsed(`${prefix}.${number}`)) number += 1;
+    return `${prefix}${token}.${number}`;
+  }
+
+  #check(): void {
+    if (this.#fault !== null) throw this.#fault;
+    const { status, error } = xstate.snapshotOf(this.root);
+    if (status === 'error') throw error;
+  }
+}

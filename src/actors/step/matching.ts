@@ -1,0 +1,249 @@
+import type { Declaration } from '../model/record.ts';
+
+/**
+ * After a deploy, this file matches an actor's running timers and children to their declarations (`after`, `invoke` or
+ * `spawnChild`) in the new code. XState's generated ids are not enough: they contain a delay or a position, which the
+ * deploy may have given to another declaration. docs/actors.md explains the rules.
+ */
+
+/** The `after`, `invoke` and `spawnChild` declarations of one machine, before and after a deploy. */
+export type Change = {
+  readonly before: readonly Declaration[];
+  /** The ids of the declarations in `before` whose timer or child is running. */
+  readonly running: ReadonlySet<string>;
+  /** The declarations of the actor's active states, in the new code. */
+  readonly after: readonly Declaration[];
+  /** The declarations of the states that are not active, in the new code. */
+  readonly inactive: readonly Declaration[];
+  /** Classifies each state of the new code, by path: active before and after (`kept`), newly active, or inactive. */
+  readonly states: ReadonlyMap<string, 'kept' | 'entered' | 'inactive'>;
+  /** Explicit matches from migrations: maps an old id to its new id, or to null to stop the timer or child. */
+  readonly settled: ReadonlyMap<string, string | null>;
+  /** Whether an operator has overwritten the actor's state. If so, unmatched timers and children stop silently. */
+  readonly isReplaced: boolean;
+};
+
+/** Thrown if a running timer or child cannot be matched unambiguously to a declaration in the new code. */
+class Unclear extends Error {}
+
+/** A matching rule: returns the fields that must be equal in two declarations, or undefined if it does not apply. */
+type Evidence = (one: Declaration) => readonly unknown[] | undefined;
+
+const unchanged: Evidence = ({ kind, name, src, logic, targets, body }) =>
+  kind === 'after' ? [name, targets, body] : [src, logic, targets, body];
+const sameTransitions: Evidence = ({ targets, body }) => [targets, body];
+
+/** The rules for matching an old `after` to a new one, strongest first. `CHILD_EVIDENCE` does the same for children. */
+const TIMER_EVIDENCE: readonly Evidence[] = [
+  unchanged,
+  sameTransitions,
+  ({ targets, actions }) => actions && [targets, actions],
+  ({ name, targets }) => [name, targets],
+  ({ targets }) => (targets.length > 0 ? [targets] : undefined),
+];
+const CHILD_EVIDENCE: readonly Evidence[] = [
+  ({ name, src }) => (name === undefined ? undefined : [name, src]),
+  unchanged,
+  ({ src, logic, body }) => [src, logic, body],
+  ({ src, logic, targets }) => [src, logic, targets],
+  ({ src, targets, body }) => [src, targets, body],
+  ({ src, targets }) => (targets.length > 0 ? [src, targets] : undefined),
+  ({ src }) => (src === undefined ? undefined : [src]),
+];
+
+/**
+ * Matches each running timer and child to its declaration in the new code.
+ * @returns the new id for each old id. A timer or child without an entry is stopped
+ * @throws Error if a match is ambiguous. The message says how a migration can resolve it
+ */
+export function matchDeclarations(change: Change): ReadonlyMap<string, string> {
+  const matcher = new Matcher(change);
+  matcher.applySettled();
+  matcher.dropLeft();
+  for (const evidence of TIMER_EVIDENCE) matcher.pairBy('after', evidence);
+  for (const kind of ['invoke', 'spawn'] as const)
+    for (const evidence of CHILD_EVIDENCE) matcher.pairBy(kind, evidence);
+  if (!change.isReplaced) matcher.checkRest();
+  return matcher.matches;
+}
+
+/** Describes a timer or a child for error messages, such as `timer "xstate.after.500.order.open" (to closed)`. */
+export function formatDeclaration({ kind, id, src, targets, actions }: Declaration): string {
+  const what = { after: 'timer', invoke: 'invocation', spawn: 'child' }[kind];
+  const notes = [
+    src ?? actions?.join(', '),
+    kind !== 'spawn' && targets.length > 0 && `to ${targets.join(' or ')}`,
+  ];
+  const note = notes.filter(Boolean).join(', ');
+  return `${what} "${id}"${note && ` (${note})`}`;
+}
+
+class Matcher {
+  readonly matches = new Map<string, string>();
+  readonly #change: Change;
+  /** The old and new declarations that are still unmatched. Old ones with a running timer or child come first. */
+  readonly #old: Set<Declaration>;
+  readonly #new: Set<Declaration>;
+  /** Maps an old declaration to a new one that is similar, but too different to take over its timer or child. */
+  readonly #doubts = new Map<Declaration, Declaration>();
+
+  constructor(change: Change) {
+    const { before, after, running } = change;
+    this.#change = change;
+    this.#old = new Set([...before.filter(({ id }) => running.has(id)), ...before]);
+    this.#new = new Set(after);
+  }
+
+  applySettled(): void {
+    for (const old of this.#old) {
+      const to = this.#change.settled.get(old.id);
+      if (to === undefined) continue;
+      // Look up an `invoke` only by its explicit id. A generated id is a position, which a later deploy may change.
+      const next = [...this.#new].find(
+        ({ kind, id, name }) => kind === old.kind && (kind === 'after' ? id : name) === to,
+      );
+      if (next !== undefined) this.#pair(old, next);
+      else if (to === null || !this.#change.running.has(old.id)) this.#old.delete(old);
+      else {
+        const wanted = old.kind === 'after' ? 'after with that event' : `${old.kind} with that explicit id`;
+        throw new Unclear(
+          `a migration gives its ${formatDeclaration(old)} to "${to}", and its state has no free ${wanted}: correct the entry in "running"`,
+        );
+      }
+    }
+  }
+
+  /**
+   * Drops the declarations of states that the actor has left but that still exist, since such a state was not renamed.
+   * An exception is named logic that the new state also invokes: restarting it would repeat its call under a new
+   * idempotency key.
+   */
+  dropLeft(): void {
+    const { states, isReplaced, after } = this.#change;
+    for (const old of this.#old) {
+      const state = states.get(old.state);
+      if (state === 'kept' || (state === undefined && !isReplaced)) continue;
+      const isRepeated = ({ id, src }: Declaration) => src === old.src && (id === old.id || !isReplaced);
+      if (old.src === undefined || !after.some(isRepeated)) this.#old.delete(old);
+    }
+  }
+
+  /** Matches the old and new declarations that agree under one rule. Ambiguous matches are left for later rules. */
+  pairBy(kind: Declaration['kind'], evidence: Evidence): void {
+    const keyOf = (one: Declaration) => {
+      const fields = one.kind === kind ? evidence(one) : undefined;
+      return fields && JSON.stringify([this.#scopeOf(one), fields]);
+    };
+    for (const key of new Set([...this.#old].map(keyOf))) {
+      if (key === undefined) continue;
+      const olds = [...this.#old].filter((one) => keyOf(one) === key);
+      const news = [...this.#new].filter((one) => keyOf(one) === key);
+      const isIdentical = evidence === unchanged || evidence === sameTransitions;
+      const isUnique = olds.length === 1 && news.length === 1;
+      if (!isUnique && !isIdentical) continue;
+      for (const [old, next] of isUnique ? zip(olds, news) : pairTwins(olds, news)) {
+        if (this.#mayContinue(old, next)) this.#pair(old, next);
+        else {
+          this.#doubts.set(old, next);
+          this.#old.delete(old);
+        }
+      }
+    }
+  }
+
+  /** Throws `Unclear` if a running timer or child is still unmatched, and stopping it could be a mistake. */
+  checkRest(): void {
+    const { running, before, states } = this.#change;
+    for (const id of running)
+      if (!before.some((one) => one.id === id))
+        throw new Unclear(`it does not record what "${id}" stands for`);
+    for (const [old, next] of this.#doubts) if (running.has(old.id)) throw buildUnclear(old, [next]);
+    for (const old of this.#old) {
+      if (!running.has(old.id)) continue;
+      const candidates = [...this.#new].filter((one) => one.kind === old.kind && this.#resembles(old, one));
+      // A state that loses its invocation could wait forever, so a migration must stop the invocation explicitly.
+      const isAwaited = old.kind !== 'after' && states.get(old.state) === 'kept';
+      if (candidates.length > 0 || isAwaited) throw buildUnclear(old, candidates);
+    }
+  }
+
+  #pair(old: Declaration, next: Declaration): void {
+    this.matches.set(old.id, next.id);
+    this.#old.delete(old);
+    this.#new.delete(next);
+  }
+
+  /** Returns the state within which a declaration may be matched. All states that were left or entered share null. */
+  #scopeOf({ state }: Declaration): string | null {
+    return this.#change.states.get(state) === 'kept' ? state : null;
+  }
+
+  /** Reports whether `next` looks like an edited version of `old`, rather than an unrelated replacement. */
+  #mayContinue(old: Declaration, next: Declaration): boolean {
+    const hasSameTargets = isSame(old.targets, next.targets);
+    if (old.kind === 'after') {
+      if (old.targets.length > 0 || old.actions === undefined || next.actions === undefined) return true;
+      return old.actions.some((action) => next.actions?.includes(action));
+    }
+    if (old.name !== undefined && old.name === next.name) return true;
+    const { after, inactive } = this.#change;
+    const others = [...after, ...inactive].filter((one) => one !== next);
+    const isRenamed = old.name !== undefined && next.name !== undefined;
+    if (old.src !== undefined) {
+      if (hasSameTargets || isRenamed) return hasSameTargets;
+      return !others.some(({ src }) => src === old.src);
+    }
+    if (isRenamed || !hasSameTargets) return false;
+    const isCopy = ({ logic, body }: Declaration) => logic === old.logic && body === old.body;
+    if (isCopy(next)) return true;
+    return old.state === next.state && old.name === next.name && !inactive.some(isCopy);
+  }
+
+  /** Reports whether the unmatched declaration `next` could be a heavily edited version of `old`. */
+  #resembles(old: Declaration, next: Declaration): boolean {
+    const scope = this.#scopeOf(old);
+    const isInScope = scope === this.#scopeOf(next);
+    if (old.kind !== 'after') return isInScope && (scope !== null || old.src === next.src);
+    const hasSameTargets = isSame(old.targets, next.targets);
+    if (!isInScope) return hasSameTargets && old.targets.length > 0 && scope !== null;
+    // A newly entered state starts its own timers anyway, so only a nearly identical timer is a candidate.
+    if (scope === null) return hasSameTargets && old.body === next.body;
+    return old.name === next.name || old.targets.length > 0 === next.targets.length > 0;
+  }
+}
+
+/**
+ * Pairs declarations that look identical. Those without functions are interchangeable, and are paired in order.
+ * Functions with the same source can capture different variables, so those are paired only if no id has changed.
+ */
+function pairTwins(olds: readonly Declaration[], news: readonly Declaration[]): ReturnType<typeof zip> {
+  const byId = (all: readonly Declaration[]) => all.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const idsOf = (all: readonly Declaration[]) => byId(all).map(({ id }) => id);
+  if (isSame(idsOf(olds), idsOf(news))) return zip(byId(olds), byId(news));
+  return olds.every(({ hasCode, logic }) => !hasCode && logic === undefined) ? zip(olds, news) : [];
+}
+
+function zip(
+  olds: readonly Declaration[],
+  news: readonly Declaration[],
+): (readonly [Declaration, Declaration])[] {
+  return olds.slice(0, news.length).map((old, position) => [old, news[position] as Declaration]);
+}
+
+function isSame(one: readonly string[], other: readonly string[]): boolean {
+  return one.length === other.length && one.every((item, position) => item === other[position]);
+}
+
+function buildUnclear(old: Declaration, candidates: readonly Declaration[]): Unclear {
+  const [first] = candidates;
+  const problem =
+    first === undefined
+      ? `the code no longer has its running ${formatDeclaration(old)}`
+      : `it is unclear whether its running ${formatDeclaration(old)} has become the ${candidates.map(formatDeclaration).join(' or the ')}`;
+  const heir = old.kind === 'after' ? first?.id : (first?.name ?? `ID OF THE NEW ${old.kind.toUpperCase()}`);
+  const choice =
+    first === undefined ? 'null } to stop it' : `${JSON.stringify(heir)} } to go on, or with null to stop it`;
+  return new Unclear(
+    `${problem}: let the migration of a later version return running: { ${JSON.stringify(old.id)}: ${choice}`,
+  );
+}

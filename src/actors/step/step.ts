@@ -1,0 +1,701 @@
+import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
+import {
+  type CauseType,
+  type DurableActorEvent,
+  durableActorMachine,
+  type Resting,
+} from '../../../machines/durable/durable-actor.machine.ts';
+import { encodeRow } from '../../../machines/durable/encoding.ts';
+import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import { richText } from '../../protocol/rich-json.ts';
+import { bytesOfJson } from '../../protocol/values.ts';
+import { stateText } from '../../runtime/plain-data.ts';
+import { createStepper } from '../../runtime/step.ts';
+import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../model/actor-types.ts';
+import { hideCredentials } from '../model/error-fields.ts';
+import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
+import { isActiveIn, isLater } from '../model/migration.ts';
+import {
+  buildRow,
+  type Details,
+  failedView,
+  type Invocation,
+  listInvocations,
+  parseDetails,
+  parseView,
+  pausedRow,
+  restingStateOf,
+  splitName,
+} from '../model/record.ts';
+import { describeError, Unstorable } from '../model/values.ts';
+import {
+  FAILURES,
+  isRunning,
+  machineOf,
+  REJECTED,
+  RESOLVED,
+  resolveNodes,
+  snapshotOf,
+} from '../model/xstate-internals.ts';
+import { type Address, LiveActor, type StepContext } from './live-actor.ts';
+import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
+
+/**
+ * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
+ * shared by the runtime, `actorum check` and the history checker. It keeps no state between calls, so a step depends
+ * only on what is stored.
+ */
+
+/**
+ * The trigger of a step, such as a client request, a timer or a message. String events and inputs are encoded by
+ * `values.ts`.
+ */
+export type Cause = { readonly traceparent?: string | undefined } & (
+  | { readonly type: 'create'; readonly input?: string | undefined }
+  | { readonly type: 'send'; readonly event: string }
+  | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' | 'recover' }
+  /**
+   * Migrates the actor to the current code and saves it. With `onlyToStart`, it saves the actor only if the actor is
+   * active and the migration starts a timer or an invocation.
+   */
+  | { readonly type: 'migrate'; readonly onlyToStart?: true }
+  /** Recomputes the actor's indexed fields, without running a transition or saving a migration. */
+  | { readonly type: 'index' }
+  /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
+  | { readonly type: 'replace'; readonly state: string }
+  /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
+  | { readonly type: 'fire'; readonly timer?: string | undefined }
+  | { readonly type: 'message'; readonly message: OutboxMessage; readonly checked?: Checked | undefined }
+  | { readonly type: 'timer'; readonly key: string }
+  /** An event sent asynchronously by an invocation or an action. See `StepContext.sendLater`. */
+  | {
+      readonly type: 'invocation';
+      readonly from: string | null;
+      readonly to: Address;
+      readonly event: AnyEventObject;
+    }
+);
+
+/** The result of validating an external event, which an application has sent with the SQL function `actorum.send`. */
+export type Checked = {
+  /** The reason why the event is invalid. If set, the event becomes a dead letter. */
+  readonly problem?: string;
+  /** The reason why the event cannot create its actor. It matters only if the actor does not exist. */
+  readonly creationProblem?: string | undefined;
+  /** The encoded event after parsing by its schema. It is delivered instead of the original. */
+  readonly event?: string | undefined;
+};
+
+/** Internal jobs that the runtime handles itself, without running user code. */
+export type Edit =
+  /** Checks for a due timer. If the actor's earliest timer is due by `untilMs`, this job becomes a `timer` step. */
+  | { readonly type: 'due'; readonly untilMs: number }
+  /** Deletes an expired actor. If the actor has had no step since `index`, this job becomes a `remove` step. */
+  | { readonly type: 'expire'; readonly index: number }
+  /** Saves the updated attempt counters of invocations. The map is keyed by invocation key. */
+  | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
+  | ({ readonly type: 'suspend' } & Suspension);
+
+/** A fault outside a step. By default, it suspends the actor only if the actor still has invocations. */
+export type Suspension = Fault & {
+  /** If set, an active actor without invocations is suspended too. */
+  readonly isCertain?: true;
+  /** The key of the invocation at fault. If set, the actor is suspended only if it still has that invocation. */
+  readonly invocation?: string;
+};
+
+/** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
+export type Fault = { readonly reason: string; readonly stack?: string | undefined };
+
+/**
+ * The result of a step. No field is set if the step's trigger was out of date, for example a result from an invocation
+ * that has already been cancelled.
+ */
+export type StepResult = {
+  /** The actor's new row. Null means that the actor is deleted; omitted means that it is unchanged. */
+  row?: ActorRow | null;
+  /** The events emitted by the step, as a JSON array. Absent if the result is only bookkeeping, such as reindexing. */
+  emitted?: string;
+  sent?: readonly OutboxMessage[];
+  /** The error to return to the client, if the request was rejected. */
+  refusal?: Extract<Outcome, { type: 'error' }>;
+  /** Set if the actor cannot process the incoming message yet. The message stays in the outbox for a later retry. */
+  isHeld?: true;
+  /** Details of the error, for logging, if the step failed. */
+  failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
+  /** Events to forward to running callback actors (`fromCallback`), each paired with the key of the receiving child. */
+  forCallbacks?: LiveActor['forCallbacks'];
+  /**
+   * The in-memory XState actor that ran the step. It is kept only if the actor has running invocations, because they
+   * may have subscribed to its snapshots.
+   */
+  live?: LiveActor | undefined;
+  /** The event that was delivered to the machine. */
+  event?: AnyEventObject | undefined;
+  /** Set if a message had no effect, because the current state has no enabled transition for its event. */
+  isIgnored?: true;
+  /** The reason why the current code cannot handle the message. If set, the message becomes a dead letter. */
+  unknown?: string;
+  /** Set if the commit must delete the actor's dead letters. */
+  isDiscarding?: true;
+};
+
+/**
+ * The result of running the user's machine. `ended` is the event that reports the outcome to the `durable-actor`
+ * lifecycle statechart.
+ */
+type MachineRun = Pick<
+  StepResult,
+  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'isIgnored' | 'unknown'
+> & {
+  readonly ended: DurableActorEvent;
+};
+
+const stepper = createStepper(durableActorMachine);
+const RESTING = new Map(
+  (['absent', 'active', 'paused', 'done', 'suspended'] satisfies Resting[]).map((value) => [
+    value,
+    stepper.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
+  ]),
+);
+
+/**
+ * Executes one step of an actor, and returns the result without storing it.
+ * @param name the actor's name, as `type/id`
+ * @param row the actor's stored row, or null if it does not exist
+ * @param fault if set, the step fails with this fault without running user code
+ */
+export function step(
+  types: ActorTypes,
+  name: string,
+  row: ActorRow | null,
+  cause: Cause,
+  context: StepContext,
+  fault: Fault | null = null,
+): StepResult {
+  const type = types.get(splitName(name)[0]);
+  if (type === undefined) return refuseUnknownType(name, cause);
+  if (cause.type === 'index') return row === null ? {} : reindex(types, type, name, row, context, fault);
+  const { problem, creationProblem } = (cause.type === 'message' && cause.checked) || {};
+  if (problem !== undefined) return { unknown: problem };
+  if (creationProblem !== undefined && row === null) return { unknown: creationProblem };
+  // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
+  if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
+  const resting = restingStateOf(row);
+  if ('onlyToStart' in cause && (row === null || resting !== 'active' || isCurrent(types, name, row)))
+    return {};
+  const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
+  const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
+    isExplicit,
+    step: null,
+  });
+  const isOutdated = () => row !== null && isLater(type.version, parseDetails(row).version ?? '');
+  let { snapshot, effects } = stepper.step(
+    before,
+    cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
+  );
+  let ran: MachineRun | null = null;
+  if (effects[0]?.type === 'run') {
+    const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
+    const seed = () => `${name} ${context.token} ${row?.view}`;
+    ran = types.environment.runStep(context.nowMs, seed, run);
+    ({ effects } = stepper.step(snapshot, ran.ended));
+  }
+  const result: StepResult = { event: ran?.event };
+  if (ran?.failure !== undefined) result.failure = ran.failure;
+  if (ran?.isIgnored) result.isIgnored = true;
+  for (const effect of effects) {
+    if (effect.type === 'write') write(result, ran as MachineRun);
+    else if (effect.type === 'hold') result.isHeld = true;
+    else if (effect.type === 'keep') result.unknown = ran?.unknown as string;
+    else if (effect.type === 'discard') Object.assign(result, discard(row));
+    else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
+    else if (effect.type === 'suspend')
+      Object.assign(result, suspend(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
+    else if (effect.type === 'pause')
+      Object.assign(result, { row: pausedRow(result.row ?? (row as ActorRow)), emitted: '[]' });
+    else if (effect.type === 'refuse') result.refusal = buildRefusal(type, name, row, cause.type, ran);
+  }
+  return result;
+}
+
+/** Recomputes an actor's indexed fields. The result has a new row only if the stored fields were outdated. */
+function reindex(
+  types: ActorTypes,
+  type: ActorType,
+  name: string,
+  row: ActorRow,
+  context: StepContext,
+  fault: Fault | null,
+): StepResult {
+  const stored = parseDetails(row);
+  const { version, fields: _, stamp: __, ...rest } = stored;
+  if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return {};
+  const live = new LiveActor(types, type, name, context);
+  const compute = () => {
+    try {
+      if (fault !== null) throw new Error(fault.reason);
+      restore(live, row);
+      return refillFields(type, stored, snapshotOf(live.root) as never);
+    } catch (error) {
+      return refillFields(type, stored, describeError(error));
+    } finally {
+      live.phase = 'discarded';
+    }
+  };
+  const { fields, stamp, failure } = types.environment.runStep(context.nowMs, () => name, compute);
+  const result: StepResult = {};
+  if (stamp !== stored.stamp) result.row = buildRow(row.view, { version, fields, stamp, ...rest } as Details);
+  if (failure !== null) {
+    const text = `lookups do not find ${formatName(name)}: ${failure.slice(0, MAX_REASON_LENGTH)}`;
+    result.failure = { text, isUnreadable: true };
+  }
+  return result;
+}
+
+function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: MachineRun): void {
+  result.row = row as ActorRow;
+  result.emitted = emitted as string;
+  result.sent = sent as readonly OutboxMessage[];
+  result.forCallbacks = forCallbacks as LiveActor['forCallbacks'];
+  result.live = live;
+}
+
+/** Discards an actor's dead letters. The unchanged row is stored as a step, so that the history records it. */
+function discard(row: ActorRow | null): StepResult {
+  return row === null ? { isDiscarding: true } : { isDiscarding: true, row, emitted: '[]' };
+}
+
+/** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
+function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
+  const details = {
+    ...parseDetails(row),
+    suspended: reason,
+    ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
+  };
+  return { row: buildRow(failedView(row.view, reason), details), emitted: '[]' };
+}
+
+/** Formats an actor's name for errors and logs. For example, `order/o-17` becomes `order o-17`. */
+export function formatName(name: string): string {
+  return splitName(name).join(' ');
+}
+
+function refuseUnknownType(name: string, cause: Cause): StepResult {
+  if (cause.type === 'discard') return { isDiscarding: true };
+  if (cause.type === 'message') return { unknown: `this code has no machine "${splitName(name)[0]}"` };
+  const text = `${formatName(name)} cannot be read: the process that runs it has no machine "${splitName(name)[0]}"; start it with that machine`;
+  const failure = { text, isUnreadable: true };
+  return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
+}
+
+const IGNORED = { type: 'step.ignored' } as const;
+const UNKNOWN = { type: 'step.unknown' } as const;
+const MAX_REASON_LENGTH = 2000;
+const MAX_STACK_LENGTH = 8000;
+/**
+ * The maximum length of a recipient's actor id, in bytes. Sending to a longer id fails the step, because the HTTP API
+ * could neither read nor delete such an actor.
+ */
+const MAX_ID_BYTES = 1024;
+/**
+ * The maximum encoded size of a step's result; a larger step fails. The result and its history entry must fit in one
+ * message between nodes.
+ */
+const MAX_STEP_BYTES = 12_100_000;
+
+function runMachine(
+  types: ActorTypes,
+  type: ActorType,
+  name: string,
+  stored: ActorRow | null,
+  resting: Resting,
+  cause: Cause,
+  context: StepContext,
+  fault: Fault | null,
+): MachineRun {
+  const instances: LiveActor[] = [];
+  const begin = (own: StepContext) =>
+    instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
+  let event: AnyEventObject | undefined;
+  let isIgnored = false;
+  let isReading = false;
+  try {
+    if (fault !== null) throw new Error(fault.reason);
+    let row = stored;
+    if (row === null) {
+      // Save the new actor and reload it before delivering its first event. Otherwise the event could mutate the
+      // initial context object, which is shared by all actors of this machine.
+      // Its token must differ from that of every step. Those end with a number in base 36, so a letter alone would not do.
+      const first = begin({ ...context, token: context.token && `${context.token}_c` });
+      first.create(resolveInput(first, cause));
+      row = cause.type === 'create' ? saveIndexed(first) : save(first);
+    }
+    if (cause.type !== 'create') {
+      const live = begin(context);
+      const replacement =
+        cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
+      isReading = replacement === undefined;
+      const upgrade = restore(live, row, replacement);
+      const hasStarted = upgrade.start();
+      isReading = false;
+      const delivery = prepareDelivery(live, cause);
+      if (delivery !== null && 'unknown' in delivery) return { ended: UNKNOWN, unknown: delivery.unknown };
+      event = delivery?.event;
+      const isResumed = resting === 'suspended' || resting === 'paused';
+      const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
+      if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
+      const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
+      isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
+      // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
+      if (isIgnored && cause.type !== 'message')
+        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
+      row = saveIndexed(live);
+      for (const one of upgrade.dropped)
+        live.log(`its ${one} has stopped, because this code does not continue it`);
+    }
+    const last = instances.at(-1) as LiveActor;
+    const both = <T>(listOf: (live: LiveActor) => T[]) =>
+      instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
+    const emitted = both((live) => live.emitted);
+    const ran: MachineRun = {
+      ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
+      row,
+      event,
+      ...(isIgnored && { isIgnored }),
+      emitted:
+        emitted.length === 0
+          ? '[]'
+          : `[${emitted.map((one) => richText(types.codec.cleanErrors(one, last)))}]`,
+      sent: buildMessages(instances, context),
+      forCallbacks: both((live) => live.forCallbacks),
+      live: stored?.needsRecovery ? last : undefined,
+    };
+    checkSize(row, ran);
+    for (const live of instances) live.phase = 'ended';
+    instances.length = 0;
+    return ran;
+  } catch (error) {
+    const on = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
+    const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
+    const text = `${formatName(name)} ${what}: ${describeError(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
+    const isOwn = isReading || fault !== null || error instanceof Unstorable;
+    const stack =
+      !isOwn && error instanceof Error && typeof error.stack === 'string'
+        ? hideCredentials(error.stack)
+        : fault?.stack;
+    const failure = { text, isUnreadable: isReading, stack };
+    // An external event must not suspend its actor. No client is waiting for the error, so keep it as a dead letter.
+    if (cause.type === 'message' && cause.message.isExternal && !isReading)
+      return { ended: UNKNOWN, unknown: text, event, failure };
+    return { ended: { type: isReading ? 'step.unreadable' : 'step.failed' }, event, failure };
+  } finally {
+    for (const live of instances) live.phase = 'discarded';
+  }
+}
+
+function saveIndexed(live: LiveActor): ActorRow {
+  return save(live, computeFields(live.type, snapshotOf(live.root) as never));
+}
+
+/** Reports whether a trigger is background maintenance: recovery, reindexing or background migration. */
+export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
+  return cause.type === 'recover' || cause.type === 'index' || 'onlyToStart' in cause;
+}
+
+/** Reports whether a `migrate` or `recover` step must save the changes that loading has made to the actor. */
+function storesUpgrade(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
+  if (cause.type === 'migrate') return cause.onlyToStart === undefined || hasStarted;
+  return cause.type === 'recover' && hasChanged;
+}
+
+function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
+  if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
+  return types.environment.defaultInput(name, type.schemas);
+}
+
+/** An event for the machine. `run` delivers it, and reports whether it had an effect. */
+type Delivery = { readonly event: AnyEventObject; run(): boolean };
+/** The reason why the current code cannot handle a message, which then becomes a dead letter. */
+type Unknown = { readonly unknown: string };
+
+/** Returns the event that `cause` should deliver, or null if there is none. */
+function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | null {
+  const { codec, environment } = live.types;
+  if (cause.type === 'timer') {
+    const timer = live.timers.find(({ key }) => key === cause.key);
+    // The timer is missing if a deploy removed its `after` transition. In that case, just save the actor without it.
+    if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
+    return { event: timer.event, run: () => live.fire(timer) };
+  }
+  if (cause.type === 'fire') {
+    const timer = live.timers.find(({ key }) => key === (cause.timer ?? key));
+    return timer === undefined ? null : { event: timer.event, run: () => live.fire(timer) };
+  }
+  if (cause.type === 'invocation') {
+    const { from, to } = cause;
+    const source = live.findActor(from ?? undefined);
+    if (source === undefined || !isRunning(source)) return null;
+    const event = live.withOwnRefs(cause.event);
+    if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
+    return { event, run: () => live.deliver(to, event) };
+  }
+  if (cause.type === 'message')
+    return prepareMessage(live, { ...cause.message, event: cause.checked?.event ?? cause.message.event });
+  if (cause.type !== 'send') return null;
+  const event = codec.decode(cause.event, live) as AnyEventObject;
+  return { event, run: () => !environment.refusesEvent(event.type) && live.deliver([live.name], event) };
+}
+
+function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage): Delivery | Unknown {
+  if (live.types.environment.lacksMessages) return { unknown: 'this build knows no events of other actors' };
+  let event: AnyEventObject;
+  try {
+    event = live.types.codec.decode(text, live) as AnyEventObject;
+  } catch (error) {
+    // Decoding can fail if the sender ran different code and used a class that is not registered here.
+    return { unknown: describeError(error).slice(0, MAX_REASON_LENGTH) };
+  }
+  const receiver = live.findActor(child);
+  const machine = machineOf(receiver?.logic);
+  if (machine !== null && !knowsEvent(machine, event.type))
+    return { unknown: `the machine ${machine.id} does not know ${event.type}` };
+  return { event, run: () => receiver !== undefined && live.offer(receiver, event) };
+}
+
+/**
+ * Prepares the open invocations of a stopped actor to run again under their idempotency keys. The actor was suspended
+ * by an error, or paused by an operator.
+ * @param starts the amount to add to each attempt counter: 1 if the invocations start now, 0 if the actor stays paused
+ */
+function restartInvocations(
+  live: LiveActor,
+  row: ActorRow,
+  { epoch, traceparent }: StepContext,
+  starts: 0 | 1,
+): void {
+  const earlier = new Map(
+    parseDetails(row).children?.map(({ key, invocation }) => [key, invocation?.attempts]),
+  );
+  for (const [{ sessionId }, child] of live.children) {
+    if (child.invocation === undefined) continue;
+    const { kind, sinceMs } = child.invocation;
+    child.invocation = {
+      kind,
+      sinceMs,
+      epoch,
+      attempts: (earlier.get(sessionId) ?? 0) + starts,
+      traceparent,
+    };
+  }
+}
+
+function buildMessages(
+  instances: readonly LiveActor[],
+  { token, traceparent }: StepContext,
+): readonly OutboxMessage[] {
+  if (instances.every(({ outgoing }) => outgoing.length === 0)) return [];
+  return instances
+    .flatMap((live) => live.outgoing.map((one) => [live, ...one] as const))
+    .map(([live, [to, child], event], position) => {
+      // Fail the sender's step if the event is invalid. Otherwise the message would be stored, and every attempt to
+      // deliver it would fail.
+      if (!hasType(event)) throw new Unstorable(`its event for ${to} has no type`);
+      if (new TextEncoder().encode(splitName(to)[1]).length > MAX_ID_BYTES)
+        throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
+      return {
+        id: `${token}.${position}`,
+        from: live.name,
+        to,
+        ...(child === undefined ? {} : { child }),
+        ...(traceparent === undefined ? {} : { traceparent }),
+        event: live.types.codec.encode(event, (path) => `event${path} for ${to}`, live),
+      };
+    });
+}
+
+/** Reports whether a value is a valid event. The check is needed because user code can send anything. */
+function hasType(event: unknown): event is AnyEventObject {
+  return typeof (event as Partial<AnyEventObject> | null | undefined)?.type === 'string';
+}
+
+function describeCause(row: ActorRow | null, cause: Cause): string {
+  if (cause.type === 'invocation') {
+    if (!hasType(cause.event)) return 'an event without a type';
+    const { type } = cause.event;
+    const promise = listInvocations(row).find(({ key }) => key === cause.from);
+    if (promise === undefined || (type !== RESOLVED && type !== REJECTED)) return type;
+    // If XState generated the promise's id (such as `0.order.charging`), show the more readable name from `setup`
+    // instead.
+    const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
+    return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
+  }
+  const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
+  if (cause.type === 'migrate') return 'its migration';
+  return (
+    type ?? (row === null ? 'its creation' : cause.type === 'replace' ? 'its new state' : `a ${cause.type}`)
+  );
+}
+
+function buildRefusal(
+  type: ActorType,
+  name: string,
+  row: ActorRow | null,
+  cause: CauseType,
+  ran: MachineRun | null,
+): Extract<Outcome, { type: 'error' }> {
+  const title = formatName(name);
+  const shown = row ?? ran?.row;
+  if (shown == null && ran === null) {
+    const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
+    return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
+  }
+  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown.view);
+  const takes = status === 'active' && !ran?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
+  const refused = (text: string) =>
+    ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
+  if (ran?.failure !== undefined) return refused(ran.failure.text);
+  if (cause === 'create') return refused(`${title} exists already`);
+  if (status === 'paused') return refused(`${title} is paused; resume it first`);
+  if (cause === 'retry') return refused(`${title} is not suspended, so there is nothing to retry`);
+  if (status === 'done' && cause !== 'send')
+    return refused(`${title} is done, so there is nothing to ${cause}`);
+  if (status === 'error')
+    return refused(
+      `${parseView(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
+    );
+  if (cause === 'migrate') return refused(`${title} needs no migration`);
+  if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
+  const event = String(ran?.event?.type);
+  const where = status === 'active' ? stateText(value) || status : status;
+  const why = takes.includes(event)
+    ? `a condition refuses this ${event}`
+    : takes.length === 0
+      ? 'it takes no events'
+      : `it takes ${takes.join(', ')}, not ${event}`;
+  return refused(`${title} ${row === null ? 'does not exist, and would start as' : 'is'} ${where}: ${why}`);
+}
+
+/** The result of reading an actor: its row, and the event types that it can currently handle (`takes`). */
+export type Shown = {
+  readonly row: ActorRow;
+  readonly takes: readonly string[];
+  /** The reason why this process cannot load the actor. Omitted if it loaded successfully. */
+  readonly fault?: string;
+  /** Descriptions of the running timers and children that loading with the current code would stop. */
+  readonly dropped?: readonly string[];
+  /** The event types of the actor's timers that the current code does not handle. These would become dead letters. */
+  readonly unknown?: readonly string[];
+};
+
+/** Reports whether the current code would load the actor unchanged, without a migration. This runs no user code. */
+export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
+  const type = types.get(splitName(name)[0]);
+  const { version = '', code, timers, children } = parseDetails(row);
+  if (type === undefined || version !== type.version) return false;
+  if (timers !== undefined || children !== undefined) return code === types.fingerprint;
+  const { value } = headOf(row.view);
+  return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;
+}
+
+/** Reads an actor without running user code. Returns null if the actor needs a migration first. */
+export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
+  const type = types.get(splitName(name)[0]);
+  if (type === undefined || !isCurrent(types, name, row)) return null;
+  const { value, status } = headOf(row.view);
+  return { row, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
+}
+
+/**
+ * Reads an actor, applying migrations in memory only. The result lacks the timers and invocations that a migration
+ * starts, because they exist only once a step has stored them. If the actor cannot be loaded, the result has the status
+ * `error` and includes the reason.
+ */
+export function show(types: ActorTypes, name: string, row: ActorRow, context: StepContext): Shown {
+  const type = types.get(splitName(name)[0]);
+  if (type === undefined) return { row, takes: [] };
+  const live = new LiveActor(types, type, name, context);
+  try {
+    const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
+    const { hasChanged, dropped, start } = restore(live, row);
+    const migrated = hasChanged ? save(live) : row;
+    const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(({ event }) => event.type);
+    // Also try to start and save the timers and invocations of the migration, to detect errors that a step would hit.
+    if (start()) save(live);
+    const shown = isHalted ? row : migrated;
+    const { value, status } = headOf(shown.view);
+    const takes = status === 'active' ? listEventTypes(type.machine, value) : [];
+    return { row: shown, takes, dropped, unknown };
+  } catch (error) {
+    return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/**
+ * Returns why the current code would make a message a dead letter, or undefined if it would not. Nothing is delivered.
+ * @param row the receiver's row. It is needed only for a message to a child
+ */
+export function explainUnknown(
+  types: ActorTypes,
+  message: OutboxMessage,
+  row: ActorRow | null,
+  context: StepContext,
+): string | undefined {
+  const type = types.get(splitName(message.to)[0]);
+  if (type === undefined) return refuseUnknownType(message.to, { type: 'message', message }).unknown;
+  const live = new LiveActor(types, type, message.to, context);
+  try {
+    if (row === null) live.root.logic = type.machine;
+    else restore(live, row);
+    const delivery = prepareMessage(live, message);
+    return 'unknown' in delivery ? delivery.unknown : undefined;
+  } catch {
+    // The receiver cannot be loaded. The message would then wait in the outbox, and not become a dead letter.
+    return undefined;
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** Builds the read result for an actor that cannot be loaded: the status is `error`, and the output is `reason`. */
+export function showUnreadable(row: ActorRow, reason: string): Shown {
+  return { row: { ...row, view: failedView(row.view, reason) }, takes: [], fault: reason };
+}
+
+/** Applies an internal update to an actor's row. Does nothing if the actor is suspended or paused. */
+export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
+  const details = parseDetails(row);
+  if (details.suspended !== undefined || details.isPaused) return {};
+  if (edit.type === 'suspend') {
+    const { reason, stack, isCertain, invocation } = edit;
+    if (invocation !== undefined && !listInvocations(row).some(({ key }) => key === invocation)) return {};
+    if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return {};
+    return { ...suspend(row, reason, stack), failure: { text: reason, isUnreadable: false, stack } };
+  }
+  const { children = [] } = details;
+  const counted = children.map((child) => {
+    const invocation = child.invocation && edit.invocations.get(child.key);
+    return invocation === undefined ? child : { ...child, invocation };
+  });
+  if (counted.every((child, position) => child === children[position])) return {};
+  return { row: buildRow(row.view, { ...details, children: counted }) };
+}
+
+/**
+ * Checks that a step's result fits in one message between nodes.
+ * @throws Unstorable if it is too large
+ */
+function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void {
+  let length = emitted.length;
+  for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
+  if (length > MAX_ROW_LENGTH)
+    throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
+  // Skip the exact byte count for small steps. Each character takes at most three bytes, even after escaping.
+  if (3 * (length + row.view.length + row.details.length) <= MAX_STEP_BYTES) return;
+  if (bytesOfJson([encodeRow(row), emitted, sent]) > MAX_STEP_BYTES)
+    throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');
+}

@@ -1,0 +1,187 @@
+import { hasHandler, type Workload } from '../../machines/workloads.ts';
+import { NamedTimers, pause, wallMs } from '../host/clock.ts';
+import type { Logger } from '../host/log.ts';
+import { partOfPackage } from '../host/package.ts';
+import type { Disk, DiskFailure } from '../runtime/ports.ts';
+import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
+import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
+import { CheckedRecords } from '../storage/records.ts';
+import { type Found, recover } from '../storage/recovery.ts';
+import { StorageError } from '../storage/storage-error.ts';
+import type { Superblock } from '../storage/superblock.ts';
+import { VolatileDisk } from '../storage/volatile-disk.ts';
+import { UsageError } from '../util/usage.ts';
+import type { NodeOptions } from './replica.ts';
+
+/** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
+const SCRUB = { records: 500, pauseMs: 20 } as const;
+
+/** The space that a data directory takes on its file system. */
+export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
+  /** Resolves when the database has dropped the records that the latest checkpoint has replaced or deleted. */
+  dropGarbage(): Promise<void>;
+};
+
+/** The storage of a real node: a directory, or memory that is lost when the process ends. */
+export type NodeStorage = {
+  /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
+  readonly identity: Superblock['identity'] | null;
+  readonly open: NodeOptions['open'];
+  /** Null for storage in memory. */
+  readonly space: DirectorySpace | null;
+  /** Syncs all pending writes, and closes the directory. */
+  close(): Promise<void>;
+};
+
+/** Storage that is lost when the process ends. */
+export function volatileStorage(): NodeStorage {
+  return {
+    identity: null,
+    space: null,
+    open(_node, _cluster, opened) {
+      const restored = { incarnation: wallMs(), raft: null, store: null };
+      opened({ disk: new VolatileDisk(), restored, isDurable: false });
+    },
+    close: () => Promise.resolve(),
+  };
+}
+
+/**
+ * Opens a data directory for this process alone.
+ *
+ * @param warn receives a line for each damaged record that had an intact copy
+ * @param accept sees the superblock before anything is written, and may throw
+ * @throws StorageError if the directory is in use, damaged, or not a node's; the message says what to do
+ */
+export async function directoryStorage(
+  path: string,
+  workload: Workload,
+  warn: (text: string) => void,
+  accept?: (superblock: Superblock) => void,
+): Promise<NodeStorage> {
+  const { engine, measure, fillBallast, flush, shrink, close } = await partOfPackage(() =>
+    openDirectory(path, accept),
+  );
+  const codec = new CheckedRecords();
+  let found: Found;
+  try {
+    found = recover(engine, codec);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
+  let disk: DurableDisk<Uint8Array> | null = null;
+  let isClosed = false;
+  const timers = new NamedTimers();
+  async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
+    let result: boolean | DiskFailure = true;
+    while (result === true) {
+      await pause(SCRUB.pauseMs);
+      result = !isClosed && opened.scrub(SCRUB.records);
+    }
+    if (result !== false) warn(`${path}: ${result.text}`);
+  }
+  async function dropGarbage(): Promise<void> {
+    if (disk === null || isClosed) return;
+    await synced(disk);
+    const isTaken = disk.markGarbage();
+    while (!isTaken() && !isClosed) await pause(SCRUB.pauseMs);
+    await synced(disk);
+    await flush();
+  }
+  return {
+    identity: found.superblock?.identity ?? null,
+    space: { measure, fillBallast, shrink, dropGarbage },
+    open(node, cluster, opened) {
+      try {
+        if (found.superblock !== null) checkWorkload(found.superblock, workload);
+        openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
+          if (!('disk' in result)) return opened(result);
+          disk = result.disk;
+          result.disk.pace(timers);
+          // Writes keep their order, so the name is durable before any data of the workload.
+          if (hasHandler(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
+          opened({ disk, restored: result.restored, isDurable: true });
+          void scrub(result.disk);
+        });
+      } catch (error) {
+        opened(asRefusal(error));
+      }
+    },
+    async close() {
+      isClosed = true;
+      if (disk !== null) await synced(disk);
+      timers.clearAll();
+      await close();
+    },
+  };
+}
+
+/**
+ * Opens a data directory for a command.
+ * @param option what errors call the directory
+ * @param refusesAtOnce a directory of another workload gives null, and stays unchanged. Otherwise `open` refuses it
+ * @returns null if the data is damaged; the log says what to do
+ * @throws UsageError if the directory cannot be used at all, or another process uses it
+ */
+export async function openStorage(
+  dataDir: string,
+  workload: Workload,
+  log: Pick<Logger, 'warn' | 'error'>,
+  { option = '--data-dir', refusesAtOnce = false } = {},
+): Promise<NodeStorage | null> {
+  try {
+    const accept = (superblock: Superblock) => checkWorkload(superblock, workload);
+    return await directoryStorage(dataDir, workload, log.warn, refusesAtOnce ? accept : undefined);
+  } catch (error) {
+    if (!isStorageError(error)) throw error;
+    const { kind, fault, advice, message } = error;
+    if (kind === 'unusable' || kind === 'locked') {
+      throw new UsageError(`${option} ${dataDir}: ${fault}`, advice);
+    }
+    log.error(`${option} ${dataDir}: ${message}`);
+    return null;
+  }
+}
+
+const LOG = 'a log (lin-kv, ryw-kv)';
+const CONFLICT_STORE = 'a conflict store (lww-kv)';
+
+/** What a directory holds, in words; null for nothing. */
+function contentOf({ term, last, store, counters }: Superblock): string | null {
+  if (counters.workload !== undefined) return `data of ${counters.workload}`;
+  if (term > 0 || last > 0) return LOG;
+  return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE : null;
+}
+
+/** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
+function checkWorkload(superblock: Superblock, workload: Workload): void {
+  const content = contentOf(superblock);
+  const expected = hasHandler(workload)
+    ? `data of ${workload}`
+    : workload === 'lww-kv'
+      ? CONFLICT_STORE
+      : LOG;
+  if (content === null || content === expected) return;
+  throw new StorageError(
+    'identity',
+    `the directory holds ${content}, and this node needs ${expected}`,
+    'start it with the options of the node that wrote the directory, such as --workload, or give it its own directory',
+  );
+}
+
+function asRefusal(error: unknown): { readonly refusal: string } {
+  if (!isStorageError(error)) throw error;
+  return { refusal: error.message };
+}
+
+/** Whether an error is a `StorageError`. Compares names, because each bundle has its own copy of the class. */
+export function isStorageError(error: unknown): error is StorageError {
+  return error instanceof Error && error.name === 'StorageError';
+}
+
+/** Resolves when all writes so far are durable, or have failed. */
+function synced(disk: Disk): Promise<DiskFailure | null> {
+  return new Promise((resolve) => disk.sync(resolve));
+}

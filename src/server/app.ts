@@ -1,0 +1,380 @@
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import Fastify, {
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+} from 'fastify';
+import { ERROR } from '../../machines/operations.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import { HttpError, malformed, unavailable } from '../actors/model/errors.ts';
+import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
+import type { Logger } from '../host/log.ts';
+import { RICH_JSON } from '../protocol/rich-json.ts';
+import type { Timers } from '../runtime/ports.ts';
+import {
+  type AccessOptions,
+  checkToken,
+  createOriginCheck,
+  createRateLimit,
+  findRights,
+} from './http/access.ts';
+import { bindHook, type Hook } from './http/authorization.ts';
+import { callExecutor } from './http/executor-calls.ts';
+import { wantsEvents } from './http/headers.ts';
+import { OpenResponses } from './http/open-responses.ts';
+import { RequestLog } from './http/request-log.ts';
+import { addResource, type Backend, type OpenBackend, type RouteContext } from './http/route-context.ts';
+import { readView } from './routes/actor-calls.ts';
+import { addBatchRoute } from './routes/batch-route.ts';
+import { addConsoleRoutes } from './routes/console-routes.ts';
+import { createMetrics } from './routes/metrics.ts';
+
+/** A node's HTTP server, which serves both the client API and the admin API. */
+
+export type HttpOptions = {
+  readonly backend: OpenBackend;
+  readonly host: string;
+  /** The port to listen on; 0 picks any free port. With null, the server does not listen, and serves only `handle`. */
+  readonly port: number | null;
+  readonly log: Logger;
+  /** The certificate and private key in PEM format; null for plain HTTP. */
+  readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
+  /** The accepted bearer tokens, from `readClientTokens`; null if clients need no token. */
+  readonly tokens?: AccessOptions['tokens'];
+  /** Host names to accept in the `Host` header. IP addresses and names without a dot are always accepted. */
+  readonly hosts?: readonly string[];
+  /** The origins that may make cross-origin (CORS) requests to this node. */
+  readonly origins?: readonly string[];
+  /** The application's `authorize` hook. */
+  readonly hook?: Hook | null;
+  readonly limits?: Partial<Limits>;
+};
+
+export type Limits = {
+  /** The maximum size of a request body. Larger requests get 413. */
+  readonly bodyBytes: number;
+  /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
+  readonly openRequests: number;
+  /**
+   * The maximum total size of the responses that are buffered for slow clients. When it is exceeded, the connection
+   * with the oldest buffered response is closed.
+   */
+  readonly unreadBytes: number;
+  /** The maximum number of requests per second from one IP address. Further requests get 429. */
+  readonly requestsPerSecond: number;
+  readonly connections: number;
+  /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
+  readonly headersMs: number;
+  readonly requestMs: number;
+  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+  /** Requests that take longer than this are logged. */
+  readonly slowMs: number;
+  /**
+   * How long the node keeps serving open connections at shutdown, at most. This gives clients time to receive a
+   * `Connection: close` header and switch to another node.
+   */
+  readonly drainMs: number;
+};
+
+const LIMITS: Limits = {
+  bodyBytes: 1024 * 1024,
+  openRequests: 10_000,
+  unreadBytes: 128 * 1024 * 1024,
+  requestsPerSecond: Number.POSITIVE_INFINITY,
+  connections: 10_000,
+  headersMs: 10_000,
+  requestMs: 30_000,
+  historyBytes: 32 * 1024 * 1024,
+  keepAliveMs: 15_000,
+  slowMs: 1_000,
+  drainMs: 1_000,
+};
+
+export type HttpServer = {
+  /** The server's base URL, such as `http://HOST:PORT`. Empty if it does not listen on a port. */
+  readonly url: string;
+  readonly actors: ActorService;
+  /** Handles a request received by another HTTP server. The caller must strip any mount prefix from the URL first. */
+  handle(request: IncomingMessage, response: ServerResponse): void;
+  /** All routes, as URL patterns such as `/actors/:type`. */
+  readonly routes: readonly { readonly method: string; readonly url: string }[];
+  /** Stops accepting connections, and waits for the requests in flight to finish. */
+  close(): Promise<void>;
+};
+
+/**
+ * Starts the HTTP server.
+ * @throws Error if it cannot listen on the given address
+ */
+export async function openHttp(options: HttpOptions): Promise<HttpServer> {
+  const { host, port, log, tls = null, tokens = null, hosts = [], origins = [] } = options;
+  const limits = { ...LIMITS, ...options.limits };
+  const timers: Timers & { clearAll(): void } = new NamedTimers();
+  const backend = options.backend({ ...limits, timers });
+  const metrics = createMetrics(backend.addMetrics);
+  const { hook = null } = options;
+  const hasHook = () => hook !== null;
+  const access: AccessOptions = { tokens, hosts, origins, hasHook, host, certificate: tls?.cert ?? null };
+  const checkOrigin = createOriginCheck(access);
+  const isWithinRate = createRateLimit(limits.requestsPerSecond);
+  const requestLog = new RequestLog(log);
+  const closing = new AbortController();
+
+  const app = createApp(limits, tls);
+  app.server.maxConnections = limits.connections;
+  const openResponses = new OpenResponses(app.server, limits.unreadBytes);
+  const admit = (request: FastifyRequest) => {
+    if (openResponses.count - openResponses.streams > limits.openRequests)
+      throw unavailable('too many requests are open', 429);
+    if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
+      throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
+  };
+  const toHttpError = createErrorConverter(requestLog);
+  app.addHook('onRequest', (request, reply, done) => {
+    reply.headers(HEADERS);
+    if (checkOrigin(request, reply)) return;
+    // Node.js still dispatches buffered requests after their connection has closed.
+    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
+    admit(request);
+    if (request.headers.accept === RICH_JSON && backend.forwards?.())
+      reply.header('actorum-forwarded', 'true');
+    done();
+  });
+  app.addHook('onSend', (_request, reply, payload, done) => {
+    if (typeof payload === 'string') openResponses.reserve(reply.raw, Buffer.byteLength(payload));
+    if (closing.signal.aborted) reply.header('connection', 'close');
+    done();
+  });
+  app.addHook('onResponse', (request, reply, done) => {
+    const { elapsedTime: ms, statusCode: status } = reply;
+    // Keep streams out of the latency metrics, because the client decides how long they stay open.
+    if (!wantsEvents(request) || status !== 200) {
+      metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
+      if (status < 500 && ms > limits.slowMs && !isWait(request))
+        requestLog.add(request, reply, status, 'this is slow');
+    }
+    done();
+  });
+  app.setErrorHandler((error, request, reply) => send(reply, toHttpError(error, request, reply)));
+  app.setNotFoundHandler(({ url }) => {
+    const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
+    throw new HttpError(404, ERROR.notSupported, text);
+  });
+  const routes: RouteContext = {
+    app,
+    actors: backend.actors,
+    openResponses,
+    closing: closing.signal,
+    clientRoutes: new Map(),
+    toHttpError,
+    ...createChecks(access, hook, backend.actors),
+  };
+  const all = addRoutes(routes, backend, () => {
+    addConsoleRoutes(routes);
+    backend.addRoutes(routes);
+    addBatchRoute(routes, { admit, answered: metrics.answered });
+    addResource(routes, '/metrics', {
+      GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
+    });
+  });
+
+  const isOpen = () => (port === null ? !closing.signal.aborted : app.server.listening);
+  const url = await listen(app, host, port).catch((error: Error) => {
+    backend.closeStreams();
+    timers.clearAll();
+    throw error;
+  });
+  return {
+    url,
+    actors: backend.actors,
+    routes: all,
+    handle: (request, response) => handOver(isOpen() ? app.server : null, request, response),
+    async close() {
+      closing.abort();
+      backend.closeStreams();
+      await (port === null ? app.close() : drain(app, openResponses, limits));
+      timers.clearAll();
+    },
+  };
+}
+
+async function listen(app: FastifyInstance, host: string, port: number | null): Promise<string> {
+  if (port !== null) return app.listen({ host, port });
+  await app.ready();
+  return '';
+}
+
+/** Closes the server gracefully: open requests finish first. */
+async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
+  await pollUntil(async () => (await countConnections(app)) === 0, limits.drainMs);
+  const closed = app.close();
+  // A connection that was just accepted may not have delivered its first request yet, so wait briefly for it.
+  await pollUntil(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
+  // Wait for the requests in flight. Any connection left after that is idle or has a stalled client, so close it.
+  await pollUntil(() => openResponses.count === 0, limits.requestMs);
+  app.server.closeAllConnections();
+  await closed;
+}
+
+function createChecks(
+  access: AccessOptions,
+  hook: Hook | null,
+  actors: ActorService,
+): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'bindHook'> {
+  return {
+    authorize: (request, rights) => checkToken(access, request, rights),
+    authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
+    bindHook({ raw: request }) {
+      if (hook === null) return null;
+      const token = findRights(access, request);
+      return token === 'admin'
+        ? null
+        : bindHook(hook, token, { request, read: (type, id) => readView(actors, type, id) });
+    },
+  };
+}
+
+/** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the list of all routes. */
+function addRoutes(routes: RouteContext, backend: Backend, add: () => void): HttpServer['routes'] {
+  const all: HttpServer['routes'][number][] = [];
+  routes.app.addHook('onRoute', ({ method, url }) => {
+    // Skip routes that are registered for an array of methods. They exist only to return errors such as 405.
+    if (typeof method === 'string' && method !== 'HEAD') all.push({ method, url });
+  });
+  add();
+  addResource(routes, '/openapi.json', {
+    async GET() {
+      const { types, executor } = routes.actors;
+      const schemas = await callExecutor(executor, 'describeSchemas', undefined);
+      if (schemas.failure !== undefined)
+        throw new Error(`the schemas cannot be described: ${schemas.failure}`);
+      return (await import('./http/openapi.ts')).buildDocument(all, types, schemas.value, backend.operations);
+    },
+  });
+  return all;
+}
+
+/** Returns a function that converts any error to an `HttpError`, and logs those with a 5xx status. */
+function createErrorConverter(requestLog: RequestLog) {
+  return (error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError => {
+    const failure =
+      error instanceof HttpError
+        ? error
+        : convertFrameworkError(error as FastifyError, request.routeOptions.bodyLimit);
+    const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
+    // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
+    const isProbe = request.url === '/ready' || request.url === '/health';
+    if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
+    return failure;
+  };
+}
+
+/** Whether the request is a long poll that waits for an actor to reach a state. Such requests are slow by design. */
+function isWait({ url, routeOptions }: FastifyRequest): boolean {
+  return routeOptions.url === '/actors/:type/*' && /[?&](?:wait|state|tag|status)=/.test(url);
+}
+
+/** Dispatches a request from the application's own HTTP server to this node's routes; `server` is null after a stop. */
+function handOver(server: Server | null, request: IncomingMessage, response: ServerResponse): void {
+  // Fastify would wait forever for a body that a middleware has already consumed.
+  const isRead = request.readableEnded && request.method !== 'GET' && request.method !== 'HEAD';
+  if (server !== null && !isRead) return void server.emit('request', request, response);
+  const { status, headers, body } =
+    server !== null
+      ? malformed(
+          'the server has read the body already; mount the node before body parsers such as express.json()',
+        )
+      : unavailable('this node has stopped');
+  response.writeHead(status, { ...headers, 'content-type': 'application/json' }).end(JSON.stringify(body));
+}
+
+const POLL_MS = 10;
+const ARRIVAL_MS = 100;
+
+const HEADERS = {
+  'cache-control': 'no-store',
+  'cross-origin-resource-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
+} as const;
+
+function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
+  const server = {
+    headersTimeout: limits.headersMs,
+    connectionsCheckingInterval: Math.min(1_000, limits.headersMs),
+    keepAlive: true,
+    noDelay: true,
+  };
+  const options = {
+    bodyLimit: limits.bodyBytes,
+    // Paths contain actor types, which are machine ids and can exceed Fastify's default limit of 100 characters.
+    routerOptions: { maxParamLength: 4096 },
+    requestTimeout: limits.requestMs,
+    forceCloseConnections: 'idle',
+    // Keep serving requests on existing connections during shutdown.
+    return503OnClosing: false,
+    // No route has a JSON schema, so skip Fastify's schema compilers, which take 60 ms to load.
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
+    clientErrorHandler: refuseConnection,
+    frameworkErrors: (error: FastifyError, _request: FastifyRequest, reply: FastifyReply) => {
+      send(reply, malformed(error.message));
+    },
+  } as const;
+  const app = (
+    tls === null || tls === undefined
+      ? Fastify({ ...options, http: server })
+      : Fastify({ ...options, https: { ...server, ...tls } })
+  ) as FastifyInstance;
+  // Accept any content type, because `curl -d` labels even JSON as form data. The handlers parse the JSON.
+  app.removeAllContentTypeParsers();
+  // Register the common content types as well as `*`, because Fastify caches parser lookups only for explicit types.
+  for (const type of ['*', 'application/json', RICH_JSON])
+    app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => done(null, body));
+  return app;
+}
+
+function noSchemas(): never {
+  throw new Error('a route has a JSON schema; check its request with valibot instead');
+}
+
+function send(reply: FastifyReply, error: HttpError): void {
+  reply.code(error.status).headers(error.headers).send(error.body);
+}
+
+function convertFrameworkError({ statusCode = 500, message }: FastifyError, bodyLimit: number): HttpError {
+  const tooLarge = `the body is too large; the limit is ${bodyLimit} bytes`;
+  const text = statusCode === 413 ? tooLarge : message;
+  if (statusCode < 500) return new HttpError(statusCode, ERROR.malformedRequest, text);
+  return new HttpError(500, ERROR.crash, 'an internal error; the log of the node has the details');
+}
+
+/** Answers a request that the HTTP parser has rejected, and closes the connection. */
+function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
+  if (error.code === 'ECONNRESET' || !socket.writable) {
+    socket.destroy();
+    return;
+  }
+  const [status, text] = REFUSALS[error.code ?? ''] ?? ['400 Bad Request', 'this is not an HTTP request'];
+  const body = JSON.stringify({ code: ERROR.malformedRequest, text, applied: false });
+  socket.end(
+    `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+}
+
+const REFUSALS: { readonly [code: string]: readonly [status: string, text: string] } = {
+  ERR_HTTP_REQUEST_TIMEOUT: ['408 Request Timeout', 'the request did not arrive in time'],
+  HPE_HEADER_OVERFLOW: ['431 Request Header Fields Too Large', 'the headers are too long'],
+};
+
+function countConnections({ server }: FastifyInstance): Promise<number> {
+  return new Promise((resolve) => server.getConnections((_, count) => resolve(count)));
+}
+
+/** Polls until `holds` returns true, or `timeoutMs` has passed. */
+async function pollUntil(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
+  const endMs = monotonicMs() + timeoutMs;
+  while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);
+}

@@ -1,0 +1,178 @@
+import { X509Certificate } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/operations.ts';
+import { HttpError } from '../../actors/model/errors.ts';
+import { monotonicMs } from '../../host/clock.ts';
+import { type ClientToken, isToken, type Rights } from '../../host/token.ts';
+
+/** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
+
+export type AccessOptions = {
+  /** The accepted bearer tokens; null if clients need no token. */
+  readonly tokens: readonly ClientToken[] | null;
+  /**
+   * Host names to accept in the `Host` header. Web pages served from these hosts may also call this node. IP addresses,
+   * names without a dot, and the names in the TLS certificate are always accepted in the `Host` header.
+   */
+  readonly hosts: readonly string[];
+  /** The origins that may make cross-origin (CORS) requests. `*` allows every origin, but only without cookies. */
+  readonly origins: readonly string[];
+  /** Whether the application has an `authorize` hook, which may admit clients without a token. */
+  hasHook(): boolean;
+  /**
+   * The host that the node listens on. It is accepted in the `Host` header. Unlike an entry in `hosts`, it does not
+   * allow web pages served from other ports of that host to call the node.
+   */
+  readonly host: string;
+  /** The node's TLS certificate in PEM format; null without TLS. */
+  readonly certificate: string | Buffer | null;
+};
+
+const RANKS: { readonly [rights in Rights]: number } = { read: 0, write: 1, admin: 2 };
+
+function readBearerToken({ headers }: IncomingMessage): string | undefined {
+  return /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
+}
+
+/** The rights of the request's bearer token; null if the token is missing or is not in the token file. */
+export function findRights({ tokens }: AccessOptions, request: IncomingMessage): Rights | null {
+  if (tokens === null) return null;
+  const given = readBearerToken(request);
+  let rights: Rights | null = null;
+  // Compare with every token, so that the response time does not reveal which one matched.
+  for (const token of tokens) if (isToken(given, token.text)) rights = token.rights;
+  return rights;
+}
+
+/**
+ * Checks that the request's bearer token grants the `needed` rights.
+ * @param isOptional true to let the request pass if its token is missing or unknown
+ * @throws HttpError 401 if the token is missing or unknown, and 403 if its rights are insufficient
+ */
+export function checkToken(
+  access: AccessOptions,
+  { raw }: FastifyRequest,
+  needed: Rights,
+  isOptional = false,
+): void {
+  if (access.tokens === null) return;
+  const rights = findRights(access, raw);
+  if (rights === null) {
+    if (isOptional) return;
+    const text = readBearerToken(raw) === undefined ? 'a token is missing' : 'the token is unknown';
+    throw new HttpError(
+      401,
+      ERROR.abort,
+      `${text}; send "Authorization: Bearer TOKEN", or give commands of actorum --token-file`,
+      {
+        'www-authenticate': 'Bearer',
+      },
+    );
+  }
+  if (RANKS[rights] >= RANKS[needed]) return;
+  throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);
+}
+
+/** The response headers that scripts on other origins may read. */
+const EXPOSED =
+  'ETag, Actorum-Index, Actorum-Cursor, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
+/** How long browsers may cache a CORS preflight response. Two hours is the maximum that Chromium allows. */
+const PREFLIGHT_SECONDS = 7200;
+
+/**
+ * Returns a function that checks the `Origin` and `Host` headers of a request. The function rejects origins that are
+ * not allowed, and adds CORS headers for the others (Fetch Standard, section 3.3). It returns true if it has already
+ * responded, which it does for preflight requests.
+ *
+ * The `Host` check prevents DNS rebinding, in which an attacker's domain resolves to this node. The check accepts only
+ * names that an attacker cannot own. If every request needs a token, any name is safe, as the attacker has no token.
+ */
+export function createOriginCheck({
+  hosts,
+  host: listenHost,
+  certificate,
+  tokens,
+  origins,
+  hasHook,
+}: AccessOptions): (request: FastifyRequest, reply: FastifyReply) => boolean {
+  const own = new Set(hosts.map((host) => host.toLowerCase()));
+  const x509 = certificate === null ? null : new X509Certificate(certificate);
+  const isOwn = (name: string) =>
+    (tokens !== null && !hasHook()) ||
+    own.has(name) ||
+    name === listenHost ||
+    !name.includes('.') ||
+    isIP(name) !== 0 ||
+    name.endsWith('.localhost') ||
+    x509?.checkHost(name) !== undefined;
+  /** Caches the last accepted `Host` header, because nearly all requests send the same one. */
+  let accepted: string | undefined;
+  return ({ headers, method }, reply) => {
+    const { host = '', origin } = headers;
+    if (origin === undefined && host === accepted) return false;
+    const name = stripPort(host);
+    if (!name.startsWith('[') && !isOwn(name)) {
+      const text = `this node is not called ${JSON.stringify(name)}; use its IP address, or start it with --allow-host ${name} (allowHost)`;
+      throw new HttpError(403, ERROR.abort, text);
+    }
+    if (tokens === null || hasHook()) accepted = host;
+    if (origin === undefined) return false;
+    const page = origin.replace(/^https?:\/\//, '').toLowerCase();
+    const isListed = origins.includes(origin);
+    if (!isListed && (page === host.toLowerCase() || (own.has(stripPort(page)) && !origins.includes('*'))))
+      return false;
+    if (!isListed && !origins.includes('*')) {
+      const text = `requests from pages of other sites are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
+      throw new HttpError(403, ERROR.abort, text);
+    }
+    // Set the CORS headers on the raw response, because event streams bypass Fastify's reply headers.
+    const { raw } = reply;
+    raw.setHeader('access-control-allow-origin', isListed ? origin : '*');
+    raw.setHeader('access-control-expose-headers', EXPOSED);
+    raw.appendHeader('vary', 'Origin');
+    if (isListed) raw.setHeader('access-control-allow-credentials', 'true');
+    // If the origin is allowed only by `*`, reject requests with cookies, so that an HTML form on another site cannot
+    // act as the logged-in user (cross-site request forgery).
+    else if (headers.cookie !== undefined && !own.has(stripPort(page)))
+      throw new HttpError(
+        403,
+        ERROR.abort,
+        'a request with cookies needs its own origin in --allow-origin, not *',
+      );
+    if (method !== 'OPTIONS' || headers['access-control-request-method'] === undefined) return false;
+    reply.code(204).headers({
+      'access-control-allow-methods': 'GET, HEAD, PUT, POST, DELETE',
+      'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
+      'access-control-max-age': PREFLIGHT_SECONDS,
+    });
+    reply.send();
+    return true;
+  };
+}
+
+function stripPort(host: string): string {
+  return host.replace(/:\d*$/, '').toLowerCase();
+}
+
+/**
+ * Creates a fixed-window rate limiter. The returned function counts one request from an IP address, and returns false
+ * if that address has sent more than `perSecond` requests in the current second.
+ */
+export function createRateLimit(
+  perSecond: number,
+  nowMs: () => number = monotonicMs,
+): (address: string) => boolean {
+  const counts = new Map<string, number>();
+  let second = 0;
+  return (address) => {
+    if (perSecond === Number.POSITIVE_INFINITY) return true;
+    const now = Math.floor(nowMs() / 1000);
+    if (now !== second) counts.clear();
+    second = now;
+    const count = (counts.get(address) ?? 0) + 1;
+    counts.set(address, count);
+    return count <= perSecond;
+  };
+}

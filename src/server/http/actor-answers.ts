@@ -1,0 +1,105 @@
+import type { AnyStateMachine } from 'xstate';
+import { headOf } from '../../../machines/durable/changes.ts';
+import { type Json, withoutTypes } from '../../../machines/json.ts';
+import { CLUSTER_META, listEventTypes } from '../../actors/model/actor-types.ts';
+import { resolveNodes } from '../../actors/model/xstate-internals.ts';
+import { plainText, revive, richText } from '../../protocol/rich-json.ts';
+import { isFields } from '../../protocol/values.ts';
+import type { Limit } from './authorization.ts';
+
+/** The client for which an actor snapshot is formatted: its response format, and the limit on what it may see. */
+
+type Audience = {
+  /**
+   * The actor's machine if the client accepts `RICH_JSON`, a response format that also includes value types and the
+   * state's tags and meta. Null if the client accepts only plain JSON.
+   */
+  readonly machine: AnyStateMachine | null;
+  readonly limit: Limit | null;
+};
+
+/**
+ * Returns the JSON of a snapshot, redacted and formatted for one client.
+ * @param text the snapshot as JSON, with `index` as its first field: a read or write response, or a history entry
+ * @param view the JSON of just the actor's state. Required unless its fields directly follow `index` in `text`
+ * @param hasTakes whether `text` already has the field `takes`, which lists the event types that the actor accepts
+ */
+export function formatSnapshot(
+  { machine, limit }: Audience,
+  text: string,
+  view?: string,
+  hasTakes = false,
+): string {
+  const shown = limit === null ? text : limitSnapshot(text, limit);
+  if (machine === null) return withoutTypes(shown);
+  const { value, status } = headOf(view ?? `{${text.slice(text.indexOf(',') + 1)}`);
+  const state = describeState(machine, value);
+  return `${shown.slice(0, -1)}${state.fields}${hasTakes || status !== 'active' ? '' : state.takes}}`;
+}
+
+type State = { readonly tags: readonly string[]; readonly fields: string; readonly takes: string };
+
+/**
+ * The maximum number of state values cached per machine; a full cache is cleared. The cache needs a limit, because
+ * parallel states can produce a huge number of combinations.
+ */
+const MAX_STATES = 1000;
+const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
+
+/**
+ * Returns the tags of a state value, and JSON fragments with its `tags`, `meta` and `takes` (accepted event types).
+ * These fields let a client implement `hasTag`, `getMeta` and `can` without having the machine definition.
+ */
+export function describeState(machine: AnyStateMachine, value: Json): State {
+  const key = JSON.stringify(value);
+  const states = statesByMachine.get(machine) ?? new Map<string, State>();
+  const known = states.get(key);
+  if (known !== undefined) return known;
+  const nodes = value === null ? [] : (resolveNodes(machine, value) ?? []);
+  const tags = [...new Set(nodes.flatMap((node) => node.tags))];
+  const metas = nodes.flatMap(({ id, meta, parent }) => {
+    if (parent !== undefined || !isFields(meta)) return meta === undefined ? [] : [[id, meta]];
+    const own = Object.entries(meta).filter(([name]) => !CLUSTER_META.includes(name));
+    return own.length === 0 ? [] : [[id, Object.fromEntries(own)]];
+  });
+  const fields =
+    (tags.length === 0 ? '' : `,"tags":${JSON.stringify(tags)}`) +
+    (metas.length === 0 ? '' : `,"meta":${plainText(Object.fromEntries(metas))}`);
+  const state = { tags, fields, takes: `,"takes":${JSON.stringify(listEventTypes(machine, value))}` };
+  if (states.size === MAX_STATES) states.clear();
+  statesByMachine.set(machine, states.set(key, state));
+  return state;
+}
+
+/** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
+const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
+const HIDDEN_ERROR = 'the actor has failed';
+
+function limitSnapshot(text: string, { context, show }: Limit): string {
+  const all = revive(JSON.parse(text));
+  const hasDetails = show.includes('details');
+  const shown = hasDetails ? { ...all } : Object.fromEntries(PUBLIC_FIELDS.map((name) => [name, all[name]]));
+  const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
+    isWhole ? event : { type: event.type };
+  shown.context = revive(JSON.parse(context)).context;
+  if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
+  else shown.output = show.includes('output') ? all.output : null;
+  // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.
+  for (const child of all.children ?? []) delete child.context;
+  for (const letter of all.undelivered ?? [])
+    letter.event = limitEvent(letter.event, show.includes('events'));
+  if ('timers' in all && !hasDetails) {
+    const error = all.error && { message: HIDDEN_ERROR, stack: null };
+    Object.assign(shown, { timers: [], invocations: [], children: [], error });
+  }
+  // Encode each event separately, so that each gets its own `$types` field, which lists its dates, maps and so on.
+  // `withoutTypes` later removes these fields for clients that accept only plain JSON.
+  const eventText = (event: { readonly type: string }, isWhole: boolean) =>
+    richText(limitEvent(revive(event), isWhole));
+  const events = [
+    all.event && `,"event":${eventText(all.event, show.includes('events'))}`,
+    all.emitted &&
+      `,"emitted":[${all.emitted.map((one: never) => eventText(one, show.includes('emitted')))}]`,
+  ];
+  return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
+}

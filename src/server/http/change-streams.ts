@@ -1,0 +1,310 @@
+import {
+  finalize,
+  map,
+  merge,
+  type Observable,
+  pairwise,
+  repeat,
+  Subject,
+  type Subscription,
+  startWith,
+  takeUntil,
+  tap,
+} from 'rxjs';
+import type { ChangeSink } from '../../actors/actor-service.ts';
+import { unlessDamaged } from '../../replica/raft/state-items.ts';
+import { type Timers, timerOf } from '../../runtime/ports.ts';
+import { ChangeHistory, type RecordedChange } from '../../stores/raft/change-history.ts';
+import type { NodeStatus, ServedNode } from '../../stores/raft/served-node.ts';
+
+/** A source of changes for watch streams: either a node's keys or its actors. */
+export type ChangeSource = Pick<ServedNode, 'changes'> & {
+  status(): Pick<NodeStatus, 'revision' | 'restoredAt' | 'leader'>;
+  /** Reads all changes to `key` after index `after` from disk. Returns null if some of them are no longer stored. */
+  past(key: string, after: number): Iterable<RecordedChange> | null;
+};
+
+/**
+ * The change source for keys. Old values are not stored, so `past` returns null if the key has changed since `after`.
+ */
+export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>): ChangeSource {
+  return {
+    changes: node.changes,
+    status: () => node.status(),
+    past: (key, after) => ((node.get(key)?.index ?? Number.POSITIVE_INFINITY) <= after ? [] : null),
+  };
+}
+
+/** The change source for actors. `past` reads the actor's stored history. */
+export function actorSource(node: Pick<ServedNode, 'actors' | 'status'>): ChangeSource {
+  const { actors } = node;
+  return {
+    changes: actors.changes,
+    status: () => node.status(),
+    past: (key, after) => actors.past(key, after),
+  };
+}
+
+/** What a client watches: a single key, or all keys that start with `prefix`. */
+export type Watched = { readonly key: string } | { readonly prefix: string };
+
+/** The part of an HTTP response that a stream uses. */
+export type EventSink = {
+  readonly destroyed: boolean;
+  readonly writableEnded: boolean;
+  /** Returns false when the writer should wait for `drain`. */
+  write(text: string): boolean;
+  on(event: 'drain' | 'close', listener: () => void): unknown;
+  end(): unknown;
+  destroy(): unknown;
+};
+
+type Options = {
+  readonly timers: Timers;
+  /** The size of the in-memory buffer of recent changes, from which slow or reconnecting clients catch up. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+  /** Formats the `data` field of a server-sent event. `key` is null if the client watches a single key. */
+  readonly formatData?: (change: RecordedChange, key: string | null) => string;
+};
+
+/** How long a browser waits before it reconnects. */
+const RECONNECT_MS = 1000;
+
+/** Adapts an HTTP response to write changes as server-sent events. `cursorOf` converts a log index to an event id. */
+export function asEvents(response: EventSink, cursorOf: (index: number) => string = String): ChangeSink {
+  let hasBegun = false;
+  const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
+  return {
+    change: (index, data) => write(`id: ${cursorOf(index)}\ndata: ${data}\n\n`),
+    // Browsers do not dispatch an event without data, but they remember its id and resume from there.
+    progress(index) {
+      const first = hasBegun ? ': keep-alive' : `retry: ${RECONNECT_MS}`;
+      hasBegun = true;
+      return write(`${first}\nid: ${cursorOf(index)}\n\n`);
+    },
+    on: (event, listener) => response.on(event, listener),
+    end: () => response.end(),
+    destroy: () => response.destroy(),
+  };
+}
+
+/**
+ * Streams changes to watching clients. Changes are not queued per client: once a slow client can receive again, it
+ * catches up from the shared `ChangeHistory` buffer. If the changes it needs are gone by then, it is disconnected.
+ */
+export class ChangeStreams {
+  readonly #node: ChangeSource;
+  readonly #options: Options;
+  readonly #history: ChangeHistory;
+  /** Emits every change. Streams that watch a prefix subscribe to it. */
+  readonly #changes = new Subject<RecordedChange>();
+  /**
+   * Maps each watched key to a subject that emits its changes, so that a change reaches only the streams for its key.
+   */
+  readonly #changesByKey = new Map<string, Subject<RecordedChange>>();
+  readonly #keepAlives = new Subject<void>();
+  /** Emits to end all open streams. */
+  readonly #ends = new Subject<void>();
+  readonly #subscription: Subscription;
+  #size = 0;
+
+  constructor(node: ChangeSource, options: Options) {
+    this.#node = node;
+    this.#options = options;
+    this.#history = new ChangeHistory(node.status().revision, options.historyBytes);
+    this.#subscription = node.changes.subscribe((change) => {
+      if (change === null) return this.#restart();
+      const entry = this.#history.add(change);
+      if (this.#size === 0) return;
+      // Read the value once for all streams, because each read may build it again.
+      const recorded = { index: entry.index, key: entry.key, value: entry.value };
+      this.#changesByKey.get(change.key)?.next(recorded);
+      this.#changes.next(recorded);
+    });
+    // Send keep-alives, so that both sides can detect dead connections. If this node has no leader at two consecutive
+    // keep-alives, end all streams instead, because the node may be partitioned and missing changes.
+    const name = `keep ${options.formatData === undefined ? 'keys' : 'actors'} alive`;
+    const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
+      repeat(),
+      map(() => node.status().leader !== null),
+      startWith(true),
+      pairwise(),
+    );
+    this.#subscription.add(
+      leadership.subscribe(([before, now]) => (before || now ? this.#keepAlives : this.#ends).next()),
+    );
+  }
+
+  /** The number of open streams. */
+  get size(): number {
+    return this.#size;
+  }
+
+  get isClosed(): boolean {
+    return this.#subscription.closed;
+  }
+
+  /** Whether all changes after `index` are still available, so that a stream can resume from there. */
+  reachesBack(watched: Watched, index: number): boolean {
+    return index >= this.#history.floor || this.#past(watched, index) !== null;
+  }
+
+  /** Yields the changes to `key` after `index` that are still in the in-memory buffer. */
+  *recent(key: string, index: number): Generator<RecordedChange, void> {
+    for (const change of this.#history.after(index)) if (change.key === key) yield change;
+  }
+
+  /**
+   * Sends all changes after `index` until the client disconnects.
+   * @param index an index for which `reachesBack` is true
+   */
+  open(response: ChangeSink, watched: Watched, index: number): void {
+    const stream = new ChangeStream(
+      response,
+      this.#history,
+      watched,
+      index,
+      (after) => this.#past(watched, after),
+      this.#options.formatData ?? formatKeyChange,
+    );
+    const closed = new Subject<void>();
+    response.on('close', () => closed.next());
+    this.#size += 1;
+    merge(
+      this.#observeChanges(watched).pipe(tap((change) => stream.offer(change))),
+      this.#keepAlives.pipe(tap(() => stream.keepAlive())),
+      this.#ends.pipe(tap(() => stream.end())),
+    )
+      .pipe(takeUntil(closed))
+      .subscribe({ complete: () => (this.#size -= 1) });
+    stream.start();
+  }
+
+  /** Ends all streams, and rejects new ones. Clients can resume on another node. */
+  close(): void {
+    this.#subscription.unsubscribe();
+    this.#ends.next();
+  }
+
+  #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
+    // A stream cannot resume from an index that precedes the last restore from a backup, because its client may have
+    // seen writes that the backup lacks.
+    const isLost = after < this.#node.status().restoredAt;
+    return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
+  }
+
+  /**
+   * Ends all streams after a Raft snapshot is installed, because a snapshot does not contain the individual changes.
+   */
+  #restart(): void {
+    this.#history.reset(this.#node.status().revision);
+    this.#ends.next();
+  }
+
+  /** Returns the changes to the watched key. For a prefix, returns all changes, and the stream filters them itself. */
+  #observeChanges(watched: Watched): Observable<RecordedChange> {
+    if (!('key' in watched)) return this.#changes;
+    const changes = this.#changesByKey.get(watched.key) ?? new Subject();
+    this.#changesByKey.set(watched.key, changes);
+    return changes.pipe(finalize(() => changes.observed || this.#changesByKey.delete(watched.key)));
+  }
+}
+
+/** Formats the `data` field of the server-sent event for a key that was written or deleted. */
+function formatKeyChange({ value }: RecordedChange, key: string | null): string {
+  const name = key === null ? '' : `"key":${JSON.stringify(key)},`;
+  return `{${name}${value === null ? '"deleted":true' : `"value":${value}`}}`;
+}
+
+class ChangeStream {
+  readonly #response: ChangeSink;
+  readonly #history: ChangeHistory;
+  readonly #watched: Watched;
+  readonly #past: (after: number) => Iterable<RecordedChange> | null;
+  readonly #formatData: NonNullable<Options['formatData']>;
+  /** All watched changes up to this index have been sent to the client. */
+  #index: number;
+  /** True while the response buffer is full and the stream is waiting for `drain`. */
+  #isBehind = false;
+  /** True if the response buffer has been full since the last keep-alive. The next keep-alive then disconnects. */
+  #isStuck = false;
+
+  constructor(
+    response: ChangeSink,
+    history: ChangeHistory,
+    watched: Watched,
+    index: number,
+    past: (after: number) => Iterable<RecordedChange> | null,
+    formatData: NonNullable<Options['formatData']>,
+  ) {
+    this.#past = past;
+    this.#formatData = formatData;
+    this.#response = response;
+    this.#history = history;
+    this.#watched = watched;
+    this.#index = index;
+  }
+
+  start(): void {
+    this.#response.on('drain', () => {
+      this.#isBehind = false;
+      this.#isStuck = false;
+      unlessDamaged(() => this.#catchUp());
+    });
+    this.#isBehind = !this.#response.progress(this.#index);
+    if (!this.#isBehind) this.#catchUp();
+  }
+
+  /** Sends a new change, unless the stream is waiting for `drain` or does not watch its key. */
+  offer(change: RecordedChange): void {
+    if (!this.#isBehind && change.index > this.#index && this.#isWatched(change.key)) this.#send(change);
+  }
+
+  keepAlive(): void {
+    if (this.#isStuck) this.#response.destroy();
+    if (this.#isBehind) {
+      this.#isStuck = true;
+      return;
+    }
+    // Report the latest index, so that a client whose keys rarely change still has a recent index to resume from.
+    this.#index = Math.max(this.#index, this.#history.latest);
+    this.#isBehind = !this.#response.progress(this.#index);
+  }
+
+  end(): void {
+    // A graceful end would wait forever for a client that does not read.
+    if (this.#isBehind) this.#response.destroy();
+    else this.#response.end();
+  }
+
+  /** Sends missed changes until the client is up to date, or the response buffer is full. */
+  #catchUp(): void {
+    // Prefer reading the key's changes from disk. With many watched actors, that is cheaper than scanning the in-memory
+    // buffer of all recent changes once per actor.
+    const past = this.#index < this.#history.latest ? this.#past(this.#index) : null;
+    if (past === null && this.#index < this.#history.floor) return void this.#response.destroy();
+    if (past !== null) {
+      for (const change of past) {
+        this.#send(change);
+        if (this.#isBehind) return;
+      }
+      this.#index = Math.max(this.#index, this.#history.latest);
+    }
+    for (const change of this.#history.after(this.#index)) {
+      if (this.#isWatched(change.key)) this.#send(change);
+      else this.#index = change.index;
+      if (this.#isBehind) return;
+    }
+  }
+
+  #isWatched(key: string): boolean {
+    return 'key' in this.#watched ? key === this.#watched.key : key.startsWith(this.#watched.prefix);
+  }
+
+  #send(change: RecordedChange): void {
+    this.#index = change.index;
+    const data = this.#formatData(change, 'key' in this.#watched ? null : change.key);
+    this.#isBehind = !this.#response.change(change.index, data);
+  }
+}

@@ -1,0 +1,278 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import type { ActorService, FoundActor, PreparedStream } from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { HttpError } from '../../actors/model/errors.ts';
+import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
+import { formatSnapshot } from './actor-answers.ts';
+import { type Ask, type Grant, isDenial, type Limit, UNLIMITED } from './authorization.ts';
+import type { ActorCursors } from './cursors.ts';
+import type { Cursor } from './headers.ts';
+import { failure } from './route-helpers.ts';
+
+/**
+ * This file decides what a client may see of an actor. Every snapshot passes through it before it leaves the node. The
+ * `authorize` action that a client needs depends on the age of the data, and not on the route:
+ *
+ * - `read`: the current snapshot (also in the response to a write), its indexed fields, and matches on them.
+ * - `read`: the steps after an index that the client has already seen.
+ * - `history`: any other step, and the events that it has emitted.
+ * - Never shown: other steps of a deleted actor, and all of its steps once a new actor has the same id.
+ */
+
+export type Caller = {
+  readonly actors: ActorService;
+  /** Calls the `authorize` hook; null if no hook applies to this caller. */
+  readonly ask: Ask | null;
+  /** Returns the functions that sign and verify this caller's stream cursors for an actor; null if no hook applies. */
+  readonly openCursors: ((name: string) => Promise<ActorCursors>) | null;
+  /** Whether the caller accepts `RICH_JSON`, which preserves dates, maps and similar values. */
+  readonly isRich: boolean;
+  /** The HTTP request headers; null for an in-process call through `startNode`. */
+  readonly headers: IncomingHttpHeaders | null;
+};
+
+/** An actor's snapshot as JSON, before it is redacted for a client. `formatSnapshot` describes the fields. */
+export type Outgoing = { readonly text: string; readonly view?: string; readonly hasTakes?: boolean };
+
+/** One client's permission to see an actor's current snapshot (`read`) or its earlier steps (`history`). */
+export class Permission {
+  /** True if the client may see every snapshot in full. Otherwise the `authorize` hook is called for each snapshot. */
+  isUnconditional: boolean;
+  readonly caller: Caller;
+  readonly type: ActorType;
+  readonly id: string;
+  readonly #action: 'read' | 'history';
+
+  constructor(caller: Caller, action: 'read' | 'history', type: ActorType, id: string) {
+    this.caller = caller;
+    this.type = type;
+    this.id = id;
+    this.#action = action;
+    this.isUnconditional = caller.ask === null;
+  }
+
+  /**
+   * Calls the `authorize` hook for the actor's current state.
+   * @throws HttpError 401 or 403 if the hook denies the action
+   */
+  async check(): Promise<this> {
+    const { limit, dependsOnActor } = await this.#ask(null);
+    this.isUnconditional = limit === null && !dependsOnActor;
+    return this;
+  }
+
+  /**
+   * Returns a snapshot's JSON, redacted for the client. It is synchronous unless the `authorize` hook must be called.
+   * @throws HttpError 401 or 403 if the hook denies this snapshot
+   */
+  show(snapshot: Outgoing): string | Promise<string> {
+    if (this.isUnconditional) return this.format(snapshot, null);
+    return this.findLimit(snapshot).then((limit) => this.format(snapshot, limit));
+  }
+
+  /** Returns how this snapshot must be redacted, or null for not at all. Throws 401 or 403 if it is denied. */
+  async findLimit({ text, view }: Outgoing): Promise<Limit | null> {
+    return this.isUnconditional ? null : (await this.#ask(view ?? text)).limit;
+  }
+
+  format({ text, view, hasTakes }: Outgoing, limit: Limit | null): string {
+    const machine = this.caller.isRich ? this.type.machine : null;
+    return formatSnapshot({ machine, limit }, text, view, hasTakes);
+  }
+
+  /** Returns the cursor functions for this client and actor, or null if no hook applies. Call only after a read. */
+  async openCursors(): Promise<ActorCursors | null> {
+    return (await this.caller.openCursors?.(nameOf(this.type.name, this.id))) ?? null;
+  }
+
+  async #ask(snapshot: string | null): Promise<Grant> {
+    const question = { action: this.#action, type: this.type.name, id: this.id };
+    return (await this.caller.ask?.(question, snapshot)) ?? UNLIMITED;
+  }
+}
+
+/** Awaits `allowed`, and returns null instead of throwing if it fails with an access denial (401 or 403). */
+export async function unlessDenied<T>(allowed: T | Promise<T>): Promise<T | null> {
+  try {
+    return await allowed;
+  } catch (error) {
+    if (isDenial(error)) return null;
+    throw error;
+  }
+}
+
+/** Redacts an actor in a list for the client. Returns null if the client may not read the actor. */
+export async function showListed(
+  { ask }: Caller,
+  type: string,
+  found: FoundActor,
+): Promise<FoundActor | null> {
+  const { actor, row } = found;
+  const grant = ask === null ? UNLIMITED : await unlessDenied(ask({ action: 'read', type, id: actor.id }));
+  if (grant === null) return null;
+  const { limit } = grant;
+  if (limit === null) return found;
+  // Hide the actor if its raw row was requested, because a row cannot be redacted.
+  if (row !== null) return null;
+  const fields = Object.entries(actor.fields).filter(([name]) => limit.fields.includes(name));
+  return { ...found, actor: { ...actor, fields: Object.fromEntries(fields) } };
+}
+
+/** The redaction for a client that may write an actor but not read it. It sees the state value, status and index. */
+const OUTCOME_ONLY: Limit = { context: '{"context":null}', show: [], fields: [] };
+
+/**
+ * Returns the response body and the stream cursor for a successful write. The write must not look failed, so if the
+ * `authorize` hook throws or denies `read`, the response is only redacted.
+ * @param step `isPresent` means that `view` is the actor's current state, and not the result of this write
+ */
+export async function showOutcome(
+  read: Permission,
+  index: number,
+  {
+    view,
+    emitted,
+    isPresent,
+  }: { readonly view: string; readonly emitted: string; readonly isPresent?: true },
+): Promise<{ readonly body: string; readonly cursor?: string | undefined }> {
+  const answerWith = (shown: string) => ({ text: answerText(index, shown, 'emitted', emitted), view: shown });
+  if (read.isUnconditional) return { body: read.format(answerWith(view), null) };
+  try {
+    const body = await read.show(answerWith(view));
+    return { body, cursor: (await read.openCursors())?.issue(index) };
+  } catch (error) {
+    if (!(error instanceof HttpError)) throw error;
+    return {
+      body: read.format(answerWith(isPresent ? viewText(null, 'active', 'null') : view), OUTCOME_ONLY),
+    };
+  }
+}
+
+/** Redacts the error of a rejected write. A 409 message may reveal the actor's data, so it requires `read` access. */
+export async function showRefusal(read: Permission, error: HttpError): Promise<HttpError> {
+  const { ask } = read.caller;
+  if (ask === null || error.status !== 409) return error;
+  const grant = await ask({ action: 'read', type: read.type.name, id: read.id }).catch(() => null);
+  if (grant !== null && (grant.limit === null || grant.limit.show.includes('details'))) return error;
+  const text = `${read.type.name} ${read.id} refuses this request`;
+  return new HttpError(409, error.code, text, error.headers, error.details);
+}
+
+/** The old steps at the start of a stream, which the client may not see with only the `read` permission. */
+type Unseen = {
+  /** Steps below this index are never sent, because they belong to a deleted actor with the same id. */
+  readonly first: number;
+  /** The index of the actor's latest step or deletion. Later steps need only `read`. It is 0 for a resuming client. */
+  readonly last: number;
+  /** The snapshot at `last` without its emitted events, which `read` allows. Null if the actor did not exist. */
+  readonly present: string | null;
+  readonly history: Permission | null;
+};
+
+/** Decides which steps a client may see in the watch stream of one actor, and redacts them. */
+export class StreamDisclosure {
+  readonly #read: Permission;
+  readonly #cursors: ActorCursors | null;
+  readonly #unseen: Unseen | null;
+
+  private constructor(read: Permission, cursors: ActorCursors | null, unseen: Unseen | null) {
+    this.#read = read;
+    this.#cursors = cursors;
+    this.#unseen = unseen;
+  }
+
+  /**
+   * Prepares a stream of the steps after `since`, or of all future steps if `since` is null.
+   * @throws HttpError 410 if the store no longer has those steps
+   */
+  static async open(read: Permission, since: Cursor | null): Promise<[PreparedStream, StreamDisclosure]> {
+    const stream = await read.caller.actors.watch(read.type.name, read.id, since?.index ?? null);
+    const cursors = await read.openCursors();
+    // Without an `authorize` hook there are no signed cursors, so assume that a client has seen any index above 0.
+    const hasSeen = since === null || (cursors?.hasSeen(since) ?? since.index > 0);
+    const unseen = await (hasSeen ? findPredecessor(read, since) : findUnseen(read, stream.index));
+    return [stream, new StreamDisclosure(read, cursors, unseen)];
+  }
+
+  /**
+   * Returns a step's JSON, redacted for the client, or null to skip the step. If the `authorize` hook must be called
+   * first, returns an async function that produces this result.
+   */
+  decide(index: number, text: string): string | null | (() => Promise<string | null>) {
+    const [read, unseen] = [this.#read, this.#unseen];
+    if (unseen !== null && index < unseen.first) return null;
+    if (isDeletion(text)) {
+      // The permission applied to the deleted actor. A new actor with the same id must be authorized again.
+      read.isUnconditional = read.caller.ask === null;
+      return read.format({ text }, null);
+    }
+    if (unseen === null || index > unseen.last) return this.#decideCurrent(text);
+    const { history } = unseen;
+    const present = index === unseen.last ? unseen.present : null;
+    if (history === null) return present === null ? null : this.#decideCurrent(present);
+    if (history.isUnconditional && read.isUnconditional) return read.format({ text }, null);
+    return async () => {
+      const limit = await history
+        .findLimit({ text })
+        .catch((error) => (isDenial(error) ? 'denied' : Promise.reject(error)));
+      if (limit === 'denied') return present === null ? null : this.#showCurrent(present);
+      return limit === null ? unlessDenied(read.show({ text })) : history.format({ text }, limit);
+    };
+  }
+
+  /** Returns the cursor from which the client can resume the stream after `index`. */
+  cursorOf(index: number): string {
+    // Do not sign the index of an old step: its cursor would give access to later steps without `history` permission.
+    const isPast = this.#unseen !== null && index < this.#unseen.last;
+    return this.#cursors === null || isPast ? String(index) : this.#cursors.issue(index);
+  }
+
+  #decideCurrent(text: string): string | (() => Promise<string | null>) {
+    return this.#read.isUnconditional ? this.#read.format({ text }, null) : () => this.#showCurrent(text);
+  }
+
+  /** Redacts a step, or returns null if it is denied. Throws 401 or 403 if the actor's current state is denied too. */
+  async #showCurrent(text: string): Promise<string | null> {
+    const shown = await unlessDenied(this.#read.show({ text }));
+    if (shown === null) await this.#read.check();
+    return shown;
+  }
+}
+
+/** Reports whether a step's JSON describes the deletion of the actor. */
+export function isDeletion(text: string): boolean {
+  return text.startsWith('"value":null', text.indexOf(',') + 1);
+}
+
+/** For a resuming client, finds the steps to hide because they belong to a deleted actor with the same id. */
+async function findPredecessor(
+  { caller, type, id }: Permission,
+  since: Cursor | null,
+): Promise<Unseen | null> {
+  if (caller.ask === null || since === null) return null;
+  const deleted = await caller.actors.findDeletion(type.name, id, since.index);
+  if (deleted === 0) return null;
+  const { outcome } = await caller.actors.read(type.name, id, null);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  return outcome.view === null ? null : { first: deleted, last: 0, present: null, history: null };
+}
+
+async function findUnseen({ caller, type, id }: Permission, after: number): Promise<Unseen | null> {
+  const findDeletion = () => caller.actors.findDeletion(type.name, id, after);
+  if (caller.ask === null && (await findDeletion()) === 0) return null;
+  const { outcome } = await caller.actors.read(type.name, id, null);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  const { view, written = 0 } = outcome;
+  // Look for a deletion after the read, so that a deletion just before the read cannot be missed.
+  const deleted = await findDeletion();
+  if (view === null || deleted > written)
+    return caller.ask === null ? null : { first: deleted, last: deleted, present: null, history: null };
+  const history = new Permission(caller, 'history', type, id);
+  return {
+    // Send the deletion itself to a returning client: it reveals no data, and the client must learn of it.
+    first: after === 0 ? deleted + 1 : deleted,
+    last: written,
+    present: answerText(written, view, 'emitted', '[]'),
+    history: written > after ? await unlessDenied(history.check()) : null,
+  };
+}

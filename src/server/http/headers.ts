@@ -1,0 +1,169 @@
+import type { FastifyRequest } from 'fastify';
+import type { Json } from '../../../machines/json.ts';
+import { escapeKey } from '../../../machines/json.ts';
+import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
+import { malformed } from '../../actors/model/errors.ts';
+import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
+
+/** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
+
+/** The maximum length of a key or an actor id, in UTF-8 bytes. Longer ones get 400. */
+export const KEY_LIMIT_BYTES = 1024;
+
+const IDEMPOTENCY_KEY_LIMIT = 255;
+
+/** Returns the percent-decoded part of the path between `prefix` and `suffix`. It may contain unescaped slashes. */
+export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): string {
+  const { url } = request;
+  const end = url.indexOf('?');
+  if (!url.startsWith(prefix))
+    throw malformed(`write the path as ${prefix}…, without a host and without escapes in it`);
+  const encoded = url.slice(prefix.length, (end < 0 ? url.length : end) - suffix.length);
+  let key: string;
+  try {
+    key = encoded.includes('%') ? decodeURIComponent(encoded) : encoded;
+  } catch {
+    throw malformed(`the key ${JSON.stringify(encoded)} is not percent-encoded UTF-8`);
+  }
+  return checkKey(key, 'key');
+}
+
+/** Validates a key or an actor id, and returns it. `name` is what error messages call it: `key` or `id`. */
+export function checkKey(key: string, name: string): string {
+  if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
+  if (key === '.' || key === '..') {
+    throw malformed(
+      `the ${name} is ${JSON.stringify(key)}, which clients remove from addresses; choose another one`,
+    );
+  }
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so short keys need no byte count.
+  if (3 * key.length <= KEY_LIMIT_BYTES) return key;
+  const bytes = Buffer.byteLength(key);
+  if (bytes <= KEY_LIMIT_BYTES) return key;
+  throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
+}
+
+/** Parses the JSON body. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
+export function parseJsonBody({ body }: FastifyRequest): Json {
+  if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
+  if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
+  let value: unknown;
+  try {
+    value = JSON.parse(body);
+  } catch (error) {
+    throw malformed(`the body is not JSON: ${(error as Error).message}`);
+  }
+  const fault = findJsonFault(body, value, 'the body');
+  if (fault !== null) throw malformed(fault);
+  return value as Json;
+}
+
+/**
+ * Returns the query parameters. Rejects any that are not in `names`, because ignoring a misspelled filter
+ * would select everything.
+ */
+export function parseQuery<const Name extends string>(
+  { query, url }: FastifyRequest,
+  names: readonly Name[],
+): { readonly [name in Name]?: string } {
+  if (!url.includes('?')) return query as never;
+  for (const [name, value] of Object.entries(query as object)) {
+    if (!names.includes(name.replace(/^where\..*/s, 'where.NAME') as Name)) {
+      const allowed =
+        names.length === 0 ? 'this request takes none' : `the parameters are ${names.join(', ')}`;
+      throw malformed(`there is no parameter ${JSON.stringify(name)}; ${allowed}`);
+    }
+    if (typeof value !== 'string') throw malformed(`${name} is given twice`);
+  }
+  return query as never;
+}
+
+/** Parses a log index from a header or a query parameter; null if it is absent. */
+export function parseIndex(text: unknown, name: string): number | null {
+  if (text === undefined || text === '') return null;
+  const index = typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+  if (Number.isSafeInteger(index)) return index;
+  throw malformed(
+    `${name} is ${JSON.stringify(text)}; it must be a whole number, such as an index of an earlier answer`,
+  );
+}
+
+/** The log index after which a stream starts. `signature` proves that the client has seen it, and may be empty. */
+export type Cursor = { readonly index: number; readonly signature: string };
+
+/** Parses a stream position: a plain log index, or a signed cursor from an earlier response. Null if it is absent. */
+export function parseCursor(text: unknown, name: string): Cursor | null {
+  const [, digits = text, signature = ''] = /^(\d+)\.(0{17}\d{1,20})$/.exec(String(text)) ?? [];
+  const index = parseIndex(digits, name);
+  return index === null ? null : { index, signature };
+}
+
+/**
+ * Parses the `Idempotency-Key` header. Returns null if the request has none.
+ *
+ * A client may number its requests: `Idempotency-Key: CLIENT-17`. By also sending `Idempotency-Floor: 12`, it promises
+ * never to retry a request numbered below 12. The cluster can then discard the stored responses to those requests
+ * immediately, instead of keeping them for an hour.
+ */
+export function parseIdempotencyHeaders({ headers }: FastifyRequest): IdempotencyKey | null {
+  const name = headers['idempotency-key'];
+  return name === undefined
+    ? null
+    : parseIdempotencyKey(name, parseIndex(headers['idempotency-floor'], 'Idempotency-Floor'));
+}
+
+/**
+ * Parses an idempotency key. `ackedBelow` is the value of the `Idempotency-Floor` header, if there is one.
+ * @see parseIdempotencyHeaders
+ */
+export function parseIdempotencyKey(name: unknown, ackedBelow: number | null = null): IdempotencyKey {
+  if (typeof name !== 'string' || name === '' || countCharacters(name) > IDEMPOTENCY_KEY_LIMIT) {
+    throw malformed(`Idempotency-Key must have 1 to ${IDEMPOTENCY_KEY_LIMIT} characters`);
+  }
+  if (ackedBelow === null) return { clientId: escapeKey(name), number: 0, ackedBelow: 0 };
+  const cut = name.lastIndexOf('-') + 1;
+  const digits = name.slice(cut);
+  if (cut < 2 || !/^\d{1,15}$/.test(digits) || Number(digits) < ackedBelow) {
+    throw malformed('with Idempotency-Floor: N, Idempotency-Key must be a name, a dash and a number from N');
+  }
+  return { clientId: name.slice(0, cut), number: Number(digits), ackedBelow };
+}
+
+/** Returns the length of an idempotency key, counting each `%XXXX` escape as one character. */
+function countCharacters(name: string): number {
+  return name.length <= IDEMPOTENCY_KEY_LIMIT ? name.length : name.replace(/%[\da-f]{4}/g, '%').length;
+}
+
+/**
+ * Scopes a numbered idempotency key (`CLIENT-17`) to one actor or key, by prefixing its client id with `target`. This
+ * is needed for clients that the `authorize` hook restricts. Otherwise an attacker could guess a victim's client id,
+ * and interfere with the victim's requests, even those to actors that the attacker may not access.
+ */
+export function scopeNumberedKey(target: string, key: IdempotencyKey): IdempotencyKey {
+  return isPlainKey(key) ? key : { ...key, clientId: `${target}\n${key.clientId}` };
+}
+
+/**
+ * Parses a header with a list of ETags into log indexes, or `*`. Accepts weak ETags (`W/`), because compressing proxies
+ * weaken the ETags that this node sends.
+ */
+export function parseEtags(header: string | undefined, name: string): readonly number[] | '*' | null {
+  if (header === undefined) return null;
+  const text = header.trim();
+  if (text === '*') return '*';
+  return text.split(',').map((part) => {
+    const version = /^\s*(?:W\/)?"(\d{1,16})"\s*$/.exec(part)?.[1];
+    if (version !== undefined) return Number(version);
+    throw malformed(`${name} is ${JSON.stringify(header)}; it must be an ETag such as "17", or *`);
+  });
+}
+
+export function etag(index: number): string {
+  return `"${index}"`;
+}
+
+/** Whether the client asks for a stream of server-sent events. */
+export function wantsEvents({ method, headers, url }: FastifyRequest): boolean {
+  if (method === 'POST') return url === '/actors';
+  return method === 'GET' && /\btext\/event-stream\b/i.test(headers.accept ?? '');
+}

@@ -1,0 +1,119 @@
+import type { Server, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { TransientMap } from '../../util/transient-map.ts';
+import type { EventSink } from './change-streams.ts';
+
+/**
+ * The maximum number of pipelined requests on one connection. Beyond it, the connection is closed, so that one client
+ * cannot starve the others.
+ */
+const MAX_PIPELINED = 1000;
+
+/** Counts the HTTP requests in flight, and limits the total memory of the responses buffered for slow clients. */
+export class OpenResponses {
+  /** The number of requests in flight, including the one currently being handled. */
+  count = 0;
+  readonly #connections = new WeakMap<Socket, ServerResponse[]>();
+  /** Maps each response that is still buffered in this process to its size in bytes, oldest response first. */
+  readonly #unread = new TransientMap<ServerResponse, number>();
+  /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
+  readonly #streaming = new WeakSet<Socket>();
+  /** How many of the open requests are streams. */
+  streams = 0;
+  #latest = { text: '', bytes: Buffer.alloc(0) };
+  #freeBytes: number;
+
+  /** @param unreadBytes the maximum total size of buffered responses, across all connections */
+  constructor(server: Server, unreadBytes: number) {
+    this.#freeBytes = unreadBytes;
+    server.prependListener('request', ({ socket }, response) => {
+      const open = this.#connections.get(socket) ?? this.#follow(socket);
+      open.push(response);
+      this.count += 1;
+      response.once('close', () => {
+        open.splice(open.indexOf(response), 1);
+        this.count -= 1;
+        this.#release(response);
+      });
+      if (open.length > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
+    });
+  }
+
+  /**
+   * Adds a response's `bytes` to the total size of buffered responses. If the total would exceed its limit, makes room
+   * by closing the connections with the oldest buffered responses.
+   */
+  reserve(response: ServerResponse, bytes: number): void {
+    if (response.req.socket.destroyed) return;
+    this.#release(response);
+    for (const oldest of bytes > this.#freeBytes ? this.#unread.keys() : []) {
+      if (bytes <= this.#freeBytes) break;
+      const { socket } = oldest.req;
+      for (const lost of this.#connections.get(socket) ?? []) this.#release(lost);
+      socket.destroy();
+    }
+    this.#unread.set(response, bytes);
+    this.#freeBytes -= bytes;
+  }
+
+  /**
+   * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
+   * @returns a sink whose buffered bytes count towards the `unreadBytes` limit; null if the connection is closed
+   */
+  stream(response: ServerResponse): EventSink | null {
+    const { socket } = response.req;
+    if (this.#connections.get(socket)?.at(-1) !== response) socket.destroy();
+    if (socket.destroyed) return null;
+    this.#streaming.add(socket);
+    this.streams += 1;
+    response.once('close', () => {
+      this.streams -= 1;
+    });
+    response.on('drain', () => this.#release(response));
+    return {
+      get destroyed() {
+        return socket.destroyed;
+      },
+      get writableEnded() {
+        return response.writableEnded;
+      },
+      write: (text) => {
+        if (response.write(this.#bytesOf(text))) return true;
+        // Node.js buffers writes until the next tick. Flush now, to count only the bytes that remain unsent.
+        socket.uncork();
+        if (response.writableLength > 0) this.reserve(response, response.writableLength);
+        return false;
+      },
+      on: (event, listener) => response.on(event, listener),
+      end: () => response.end(),
+      destroy: () => socket.destroy(),
+    };
+  }
+
+  /**
+   * Encodes `text` as UTF-8, and caches the last result, so that all streams sending the same event share one buffer.
+   * If the string were written directly, Node.js would allocate three bytes per character for each stream.
+   */
+  #bytesOf(text: string): Buffer {
+    if (text !== this.#latest.text) this.#latest = { text, bytes: Buffer.from(text) };
+    return this.#latest.bytes;
+  }
+
+  #release(response: ServerResponse): void {
+    const bytes = this.#unread.get(response);
+    if (bytes === undefined) return;
+    this.#freeBytes += bytes;
+    this.#unread.delete(response);
+  }
+
+  #follow(socket: Socket): ServerResponse[] {
+    const open: ServerResponse[] = [];
+    this.#connections.set(socket, open);
+    socket.once('close', () => {
+      // Node.js does not emit `close` on pipelined responses that are still queued. Emit it here, so that their
+      // cleanup listeners run.
+      for (const response of [...open]) if (response.socket === null) response.destroy().emit('close');
+    });
+    return open;
+  }
+}

@@ -1,0 +1,134 @@
+import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
+import { packageVersion } from '../../host/package.ts';
+import type { JsonSchemas } from './json-schemas.ts';
+import {
+  COMPONENTS,
+  fields,
+  HEADERS,
+  OPERATIONS,
+  type Operation,
+  type Operations,
+  PARAMETERS,
+  type Schema,
+} from './route-schemas.ts';
+
+/** Builds a node's OpenAPI 3.1 document. It describes the routes, and each actor type's event and input schemas. */
+export function buildDocument(
+  routes: readonly { readonly method: string; readonly url: string }[],
+  types: ActorTypes,
+  described: ReadonlyMap<string, JsonSchemas>,
+  overrides: Operations = {},
+): object {
+  const paths: { [path: string]: { [method: string]: object } } = {};
+  const schemas: { [name: string]: Schema } = { ...COMPONENTS };
+  const operations = { ...OPERATIONS, ...overrides };
+  const add = (path: string, method: string, operation: Operation) => {
+    paths[path] = { ...paths[path], [method.toLowerCase()]: describeOperation(path, operation) };
+  };
+  for (const { method, url } of routes) {
+    const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/actors') ? '{id}' : '{key}');
+    for (const operation of operations[`${method} ${url}`] ?? []) {
+      add(path + (operation.suffix ?? ''), method, operation);
+      if (url !== '/actors/:type/*') continue;
+      // In OpenAPI, a concrete path such as `/actors/order/{id}` takes precedence over `/actors/{type}/{id}`. So each
+      // concrete path must list every operation, even those that have no type-specific schema.
+      for (const [position, type] of types.all.entries()) {
+        const name = /^[A-Za-z]\w*$/.test(type.name) ? type.name : `${position}`;
+        const body = buildBodySchema(operation.id, type, described.get(type.name) ?? {}, (part, schema) =>
+          addComponent(schemas, `${name}.${part}`, schema),
+        );
+        const own = { ...operation, id: `${operation.id}_${name}`, ...(body && { body }) };
+        add(path.replace('{type}', encodeURIComponent(type.name)) + (operation.suffix ?? ''), method, own);
+      }
+    }
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Actorum', version: packageVersion() },
+    // The URL is relative, because the node may be mounted under a path prefix.
+    servers: [{ url: '.' }],
+    security: [{}, { token: [] }],
+    paths,
+    components: { schemas, securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+  };
+}
+
+function describeOperation(path: string, operation: Operation): object {
+  const { id, summary, query = [], headers = [], body, answer, status = 200, media } = operation;
+  const json = (schema: Schema) => ({ 'application/json': { schema } });
+  const text = { type: 'string' };
+  return {
+    operationId: id,
+    summary,
+    parameters: [
+      ...Array.from(path.matchAll(/\{(\w+)\}/g), ([, name]) => ({
+        name,
+        in: 'path',
+        required: true,
+        schema: text,
+      })),
+      ...query.map((name) => ({
+        name,
+        in: 'query',
+        description: PARAMETERS[name][0],
+        schema: PARAMETERS[name][1],
+      })),
+      ...headers.map((name) => ({ name, in: 'header', description: HEADERS[name], schema: text })),
+    ],
+    ...(body && { requestBody: { required: true, content: json(body) } }),
+    responses: {
+      [status]: {
+        description: 'Success',
+        content: { ...(answer && json(answer)), ...(media && { [media]: { schema: text } }) },
+      },
+      default: {
+        description: '`applied` says whether the request may have happened',
+        content: json({ $ref: '#/components/schemas/Error' }),
+      },
+    },
+  };
+}
+
+/** Builds the request body schema of an operation for one actor type; undefined if the generic schema applies. */
+function buildBodySchema(
+  operation: string,
+  { machine }: ActorType,
+  { input, event, eventsByType }: JsonSchemas,
+  register: (name: string, schema: Schema) => Schema,
+): Schema | undefined {
+  if (operation === 'createActor') return input && fields({}, { input: register('input', input) });
+  if (operation !== 'sendEvent') return undefined;
+  if (event !== undefined) return register('event', event);
+  if (eventsByType === undefined) {
+    const names = (machine.events as string[]).filter((type) => !type.startsWith('xstate.'));
+    return names.length === 0 || names.some((type) => type.endsWith('*'))
+      ? undefined
+      : fields({ type: { enum: names } });
+  }
+  const anyOf = eventsByType.map(([type, schema], position) => {
+    const { properties, required = [], ...rest } = schema;
+    return register(`event.${/^[\w.-]+$/.test(type) ? type : position}`, {
+      ...rest,
+      type: 'object',
+      properties: { ...(properties as object), type: { const: type } },
+      required: [...new Set(['type', ...(required as string[])])],
+    });
+  });
+  return anyOf.length === 0 ? undefined : { anyOf };
+}
+
+/**
+ * Adds a schema to the OpenAPI document's `components`, rewrites the schema's internal `$ref`s to that location, and
+ * returns a reference to the schema.
+ */
+function addComponent(
+  schemas: { [name: string]: Schema },
+  name: string,
+  { $schema, ...schema }: Schema,
+): Schema {
+  const $ref = `#/components/schemas/${name}`;
+  schemas[name] = JSON.parse(JSON.stringify(schema), (key, value) =>
+    key === '$ref' && typeof value === 'string' && value.startsWith('#') ? $ref + value.slice(1) : value,
+  );
+  return { $ref };
+}

@@ -1,0 +1,146 @@
+import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
+import type { Registry } from 'prom-client';
+import { ERROR } from '../../../machines/operations.ts';
+import type { ActorService } from '../../actors/actor-service.ts';
+import { HttpError } from '../../actors/model/errors.ts';
+import type { Rights } from '../../host/token.ts';
+import type { Timers } from '../../runtime/ports.ts';
+import type { Ask, Question } from './authorization.ts';
+import type { OpenResponses } from './open-responses.ts';
+import type { Operations } from './route-schemas.ts';
+
+/** The services and checks that all route handlers share. */
+export type RouteContext = {
+  readonly app: FastifyInstance;
+  readonly actors: ActorService;
+  readonly openResponses: OpenResponses;
+  /** Aborted when the node begins to shut down. */
+  readonly closing: AbortSignal;
+  /** Checks the request's bearer token. Throws an `HttpError` 401 or 403 unless the token grants `rights`. */
+  readonly authorize: (request: FastifyRequest, rights: Rights) => void;
+  /**
+   * Like `authorize` above, but accepts a missing or unknown token if the application has its own access hook, which
+   * then checks the request.
+   */
+  readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
+  /** Binds the application's `authorize` hook to a request. Returns null if there is no hook, or for an admin token. */
+  readonly bindHook: (request: FastifyRequest) => Ask | null;
+  /** Converts any error to an `HttpError`, and logs it if its status is 5xx. */
+  readonly toHttpError: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
+  /** Maps each URL pattern registered by `addClientResource` to its handlers. `/batch` dispatches its calls to them. */
+  readonly clientRoutes: Map<string, Handlers>;
+};
+
+/** The part of the HTTP interface that depends on the store. */
+export type Backend = {
+  readonly actors: ActorService;
+  /** Overrides for the OpenAPI document, for routes that behave differently than in the Raft store. */
+  readonly operations?: Operations;
+  /** Adds the store's routes. The server adds the console, `/batch`, `/metrics` and `/openapi.json` itself. */
+  addRoutes(routes: RouteContext): void;
+  addMetrics(registry: Registry): void;
+  /**
+   * Whether this node forwards writes to another node. If so, clients that accept `RICH_JSON` get the
+   * `Actorum-Forwarded` header, so that they can switch to the other node.
+   */
+  forwards?(): boolean;
+  /** Ends all watch streams, and rejects new ones. */
+  closeStreams(): void;
+};
+
+export type OpenBackend = (streams: {
+  readonly timers: Timers;
+  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+}) => Backend;
+
+export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
+
+/** A route handler. It returns the response body, or sends the response itself and returns `reply`. */
+export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
+
+type Handlers = { readonly [method in Method]?: Handler };
+type NeededRights = { readonly [method in Method]?: Rights | null };
+
+/** Maps admin routes to the `action` that is passed to the `authorize` hook. Unlisted routes use `operate`. */
+const ACTIONS: {
+  readonly [url: string]: Extract<Question['action'], 'types' | 'metrics' | 'backup' | 'trace'>;
+} = {
+  '/metrics': 'metrics',
+  '/backup': 'backup',
+  '/outbox': 'backup',
+  '/trace': 'trace',
+  '/openapi.json': 'types',
+  '/charts': 'types',
+  '/charts/:type': 'types',
+};
+
+/**
+ * Registers the handlers of one URL. Other methods get 405 with an `Allow` header. Unless a method is public, the token
+ * check and the application's `authorize` hook run automatically before its handler.
+ * @param rights the rights required for each method; null makes a method public. Default: `read` for
+ *   GET, otherwise `write`
+ * @param bodyLimit the maximum body size in bytes; overrides the node's limit
+ */
+export function addResource(
+  routes: RouteContext,
+  url: string,
+  handlers: Handlers,
+  rights?: NeededRights,
+  bodyLimit?: number,
+): void {
+  add(routes, url, handlers, rights, bodyLimit, (needed) => async (request) => {
+    routes.authorize(request, needed);
+    await routes.bindHook(request)?.({ action: ACTIONS[url] ?? 'operate' });
+  });
+}
+
+/**
+ * Like `addResource`, but for key and actor routes. It does not call the `authorize` hook: each handler must do that
+ * itself, because only the handler knows which key or actor is accessed.
+ */
+export function addClientResource(
+  routes: RouteContext,
+  url: string,
+  handlers: Handlers,
+  rights?: NeededRights,
+  bodyLimit?: number,
+): void {
+  routes.clientRoutes.set(url, handlers);
+  add(routes, url, handlers, rights, bodyLimit, (needed) => (request, _reply, done) => {
+    routes.authorizeClient(request, needed);
+    done();
+  });
+}
+
+function add(
+  { app }: RouteContext,
+  url: string,
+  handlers: Handlers,
+  rights: NeededRights | undefined,
+  bodyLimit: number | undefined,
+  check: (needed: Rights) => onRequestHookHandler,
+): void {
+  const methods = Object.keys(handlers) as Method[];
+  for (const method of methods) {
+    const needed = rights?.[method] === undefined ? (method === 'GET' ? 'read' : 'write') : rights[method];
+    app.route({
+      method,
+      url,
+      handler: handlers[method] as Handler,
+      ...(bodyLimit === undefined ? {} : { bodyLimit }),
+      ...(needed === null ? {} : { onRequest: check(needed) }),
+    });
+  }
+  const taken: readonly string[] = methods.includes('GET') ? [...methods, 'HEAD'] : methods;
+  const allow = taken.join(', ');
+  app.route({
+    method: app.supportedMethods.filter((method) => !taken.includes(method)),
+    url,
+    handler: ({ method }) => {
+      const text = `${method} is not possible here; the methods are ${allow}`;
+      throw new HttpError(405, ERROR.notSupported, text, { allow });
+    },
+  });
+}

@@ -1,0 +1,133 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import {
+  type EncodedIdempotencyKey,
+  ERROR,
+  encodeIdempotencyKey,
+  type IdempotencyKey,
+} from '../../../machines/operations.ts';
+import type { Answer, PreparedStream } from '../../actors/actor-service.ts';
+import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../actors/model/errors.ts';
+import { asEvents, type EventSink } from './change-streams.ts';
+import { type Cursor, parseCursor, parseEtags } from './headers.ts';
+import type { RouteContext } from './route-context.ts';
+
+/** Helpers shared by the key and actor routes: conditional requests, pagination, server-sent events and errors. */
+
+const DEFAULT_PAGE = 100;
+const MAX_PAGE = 1000;
+/** The estimated size of an encoded store operation, such as a write, excluding its key and value. */
+export const ENVELOPE_BYTES = 100;
+
+type Query = { readonly [name: string]: string | undefined };
+
+/** Sets `ifIndex` and the idempotency key on `op`. Mutates `op`, because copying it is several times slower. */
+export function withConditions<Op extends object>(
+  op: Op,
+  ifIndex: number | null,
+  idempotencyKey: IdempotencyKey | null,
+): Op {
+  const fields = op as { ifIndex?: number; once?: EncodedIdempotencyKey };
+  if (ifIndex !== null) fields.ifIndex = ifIndex;
+  if (idempotencyKey !== null) fields.once = encodeIdempotencyKey(idempotencyKey);
+  return op;
+}
+
+/**
+ * Parses the `If-Match` and `If-None-Match` headers of a write request. Returns the log index at which the key or actor
+ * must have last been written, 0 if it must not exist, or null if the write is unconditional.
+ */
+export function parseCondition({ headers }: FastifyRequest): number | null {
+  const expected = parseEtags(headers['if-match'], 'If-Match');
+  const known = parseEtags(headers['if-none-match'], 'If-None-Match');
+  if (known !== null) {
+    if (known === '*' && expected === null) return 0;
+    throw malformed('If-None-Match must be * for a change, without If-Match');
+  }
+  if (expected === null) return null;
+  const [version] = expected === '*' ? [] : expected;
+  if (expected.length !== 1 || version === undefined) {
+    throw malformed('If-Match must be one ETag for a change, such as "17"');
+  }
+  // Reject the ETag "0" here. No write has index 0, and the store would interpret 0 as "must not exist".
+  if (version === 0) throw preconditionFailed('no key was last written at index 0');
+  return version;
+}
+
+/**
+ * Sets the headers of a paginated response, and returns its JSON body.
+ * @param items the items of the page, each already encoded as JSON
+ * @param more extra JSON fields for the body, each preceded by a comma
+ */
+export function formatPage(
+  reply: FastifyReply,
+  items: readonly string[],
+  next: unknown,
+  index: number,
+  more = '',
+): string {
+  reply.header('actorum-index', index).type('application/json; charset=utf-8');
+  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${index}}`;
+}
+
+/** Parses the pagination parameters: the page size `limit`, and the cursor `after`. */
+export function parsePage(request: FastifyRequest): {
+  readonly limit: number;
+  readonly after: string | null;
+} {
+  const { limit: wanted, after } = request.query as Query;
+  const limit = wanted === undefined ? DEFAULT_PAGE : Number(wanted);
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE) {
+    throw malformed(`limit is ${JSON.stringify(wanted)}; it must be a number from 1 to ${MAX_PAGE}`);
+  }
+  return { limit, after: after || null };
+}
+
+/**
+ * Streams changes as server-sent events. The stream starts after the index in the `Last-Event-ID` header or the `since`
+ * parameter. Without either, it sends only new changes.
+ */
+export async function watch(
+  routes: RouteContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  prepare: (since: Cursor | null) => Promise<PreparedStream>,
+): Promise<FastifyReply> {
+  const { since } = request.query as Query;
+  const { index, open, cursorOf } = await prepare(
+    parseCursor(request.headers['last-event-id'], 'Last-Event-ID') ?? parseCursor(since, 'since'),
+  );
+  const sink = beginEvents(routes, reply, { 'actorum-index': index });
+  if (sink !== null) open(asEvents(sink, cursorOf));
+  return reply;
+}
+
+/**
+ * Writes the response headers for server-sent events, and returns the sink. Returns null if the connection is closed.
+ */
+export function beginEvents(
+  { openResponses }: RouteContext,
+  reply: FastifyReply,
+  headers = {},
+): EventSink | null {
+  reply.hijack();
+  const sink = openResponses.stream(reply.raw);
+  if (sink === null) return null;
+  reply.raw.writeHead(200, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    // `no-transform` forbids compression by proxies and middleware, which would buffer the events.
+    'cache-control': 'no-store, no-transform',
+    connection: 'close',
+    'x-accel-buffering': 'no',
+    ...headers,
+  });
+  return sink;
+}
+
+/**
+ * Converts the result of a failed store operation to an `HttpError`. Any other result is treated as an internal error.
+ */
+export function failure(outcome: Answer['outcome']): HttpError {
+  return operationFailed(
+    outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },
+  );
+}

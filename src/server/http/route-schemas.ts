@@ -1,0 +1,426 @@
+import type { Mode } from '../../../machines/conflict-store/operations.ts';
+
+/**
+ * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The route handlers get their allowed query parameters
+ * from this module, and `openapi.ts` builds the OpenAPI document from it.
+ */
+
+export type Schema = { readonly [keyword: string]: unknown };
+
+const ANY = {};
+const TEXT = { type: 'string' };
+const FLAG = { type: 'boolean' };
+const INDEX = { type: 'integer', minimum: 0 };
+const CURSOR = { anyOf: [INDEX, TEXT] };
+const NUMBER = { type: 'number' };
+const STATUS = { type: 'string', enum: ['active', 'paused', 'done', 'stopped', 'error'] };
+const orNull = (schema: Schema) => ({ anyOf: [schema, { type: 'null' }] });
+const listOf = (items: Schema) => ({ type: 'array', items });
+const named = (name: string) => ({ $ref: `#/components/schemas/${name}` });
+
+/** The schema of an object with these required and optional properties. */
+export function fields(
+  required: { [name: string]: Schema },
+  optional: { [name: string]: Schema } = {},
+): Schema {
+  const names = Object.keys(required);
+  return {
+    type: 'object',
+    properties: { ...required, ...optional },
+    ...(names.length > 0 && { required: names }),
+  };
+}
+
+const pageOf = (item: Schema, next: Schema, more = {}) =>
+  fields({ items: listOf(item), next: orNull(next), index: INDEX, ...more });
+
+/** The description and the schema of each query parameter. */
+export const PARAMETERS = {
+  prefix: ['Only keys that begin with this text', TEXT],
+  limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
+  after: ['The `next` of the previous page', TEXT],
+  since: ['A stream or a wait begins after this index or cursor', CURSOR],
+  state: ['An active state, such as `shipping.packed`', TEXT],
+  tag: ['A tag of an active state', TEXT],
+  status: ['The status of the actor', STATUS],
+  wait: [
+    'How long the node waits for `state`, `tag` and `status`, or without them for the end; `30s` by default',
+    TEXT,
+  ],
+  version: ['The version of the machine that has stored the actor', TEXT],
+  olderThan: ['The actor has had its state value for so long, such as `2h`', TEXT],
+  retrying: [
+    'The actor is active, and retries an invocation that has failed',
+    { type: 'boolean', const: true },
+  ],
+  'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
+  count: ['Counts the actors instead of listing them', FLAG],
+  stored: ['Adds the internal record of each actor', FLAG],
+  all: ['Needed without a filter', FLAG],
+  local: ['This node answers from what it knows', FLAG],
+  progress: ['Adds how much of the log each member has', FLAG],
+} as const;
+
+type Parameter = keyof typeof PARAMETERS;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying', 'where.NAME'] as const;
+
+/** The query parameters that each route accepts. Any other parameter is rejected with 400. */
+export const QUERIES = {
+  key: ['since'],
+  keys: ['prefix', 'limit', 'after', 'since'],
+  conflictKeys: ['prefix', 'limit', 'after'],
+  actor: ['state', 'tag', 'status', 'wait', 'since'],
+  history: ['limit', 'after'],
+  outbox: ['limit', 'after'],
+  list: [...FILTERS, 'limit', 'after', 'count', 'stored'],
+  bulk: [...FILTERS, 'all', 'limit', 'after'],
+} as const satisfies { readonly [route: string]: readonly Parameter[] };
+
+export const HEADERS = {
+  'Idempotency-Key':
+    'The change is applied once, however often it arrives within a day or `meta.idempotencyRetention`. A refusal leaves the key unused',
+  'If-Match': 'Only if the latest change has this ETag',
+  'If-None-Match': '`*`: only if it does not exist',
+  'Actorum-Index': 'Any node that has applied this index may answer',
+  'Actorum-Context':
+    'The `context` of an answer about this key. The change replaces the versions that it has seen',
+} as const;
+
+const CHANGE = ['Idempotency-Key', 'If-Match', 'If-None-Match'] as const;
+const READ = ['Actorum-Index'] as const;
+
+const STATE_VALUE = { type: ['string', 'object', 'null'] };
+const SUMMARY = { value: STATE_VALUE, status: STATUS, version: orNull(TEXT), since: orNull(NUMBER) };
+const VIEW = { index: INDEX, value: STATE_VALUE, status: STATUS, context: ANY, output: ANY };
+const EMITTED = listOf(named('Event'));
+const WRITTEN = fields({ index: INDEX });
+const OBJECT = { type: 'object' };
+const NAMES = listOf(TEXT);
+const PATH = listOf({ type: ['string', 'integer'] });
+const REPLACEMENT = { value: STATE_VALUE, context: OBJECT };
+const UNDELIVERED = {
+  undelivered: listOf(fields({ from: TEXT, event: named('Event') })),
+  undeliveredCount: INDEX,
+};
+
+export const COMPONENTS = {
+  Event: fields({ type: TEXT }),
+  Step: fields({ ...VIEW, emitted: EMITTED }),
+  Snapshot: fields(VIEW, {
+    takes: NAMES,
+    emitted: EMITTED,
+    version: orNull(TEXT),
+    since: orNull(NUMBER),
+    timers: listOf(fields({ key: TEXT, event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
+    children: listOf(
+      fields({ id: TEXT, src: TEXT, value: STATE_VALUE, ended: FLAG }, { parent: TEXT, context: ANY }),
+    ),
+    invocations: listOf(
+      fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
+    ),
+    error: orNull(fields({ message: TEXT, stack: orNull(TEXT) })),
+    ...UNDELIVERED,
+  }),
+  Error: fields(
+    { code: INDEX, text: TEXT, applied: { enum: [false, 'unknown'] } },
+    {
+      value: STATE_VALUE,
+      takes: NAMES,
+      context: TEXT,
+      filling: TEXT,
+      path: PATH,
+      issues: listOf(fields({ path: PATH, message: TEXT })),
+      ...UNDELIVERED,
+    },
+  ),
+};
+
+export type Operation = {
+  /** The `operationId` in OpenAPI. */
+  readonly id: string;
+  readonly summary: string;
+  /** Appended to the route's path, such as `/history`. */
+  readonly suffix?: string;
+  readonly query?: readonly Parameter[];
+  readonly headers?: readonly (keyof typeof HEADERS)[];
+  readonly body?: Schema;
+  /** The schema of a successful JSON response. `status` is its HTTP status, 200 by default. */
+  readonly answer?: Schema;
+  readonly status?: number;
+  /** The media type of a successful response that is not JSON, such as an event stream. */
+  readonly media?: string;
+};
+
+const EVENTS = 'text/event-stream';
+const repair = (name: string, summary: string, body: Schema = fields({})): Operation => ({
+  id: `${name}Actor`,
+  summary,
+  suffix: `/${name}`,
+  headers: CHANGE,
+  body,
+  answer: named('Step'),
+});
+
+/** Maps each route, such as `GET /kv/*`, to its OpenAPI operations. */
+export type Operations = { readonly [route: string]: readonly Operation[] };
+
+export const OPERATIONS: Operations = {
+  'GET /actors/:type/*': [
+    {
+      id: 'getActor',
+      summary: 'Reads an actor, waits for a state, or sends each later snapshot',
+      query: QUERIES.actor,
+      headers: READ,
+      answer: named('Snapshot'),
+      media: EVENTS,
+    },
+    {
+      id: 'getHistory',
+      summary: 'The latest steps of an actor, oldest first',
+      suffix: '/history',
+      query: QUERIES.history,
+      headers: READ,
+      answer: pageOf(
+        fields(
+          { ...VIEW, emitted: EMITTED },
+          { time: NUMBER, cause: TEXT, event: named('Event'), from: TEXT },
+        ),
+        INDEX,
+        { truncated: FLAG },
+      ),
+    },
+  ],
+  'POST /actors/:type/*': [
+    {
+      id: 'sendEvent',
+      summary: 'Sends an event',
+      headers: CHANGE,
+      body: named('Event'),
+      answer: named('Step'),
+    },
+    repair('retry', 'Lets a suspended actor go on'),
+    repair('pause', 'Pauses an actor'),
+    repair('resume', 'Lets a paused or suspended actor go on'),
+    repair('migrate', 'Stores an actor as the present code reads it'),
+    repair('fire', 'Fires the timer with this key now, or else the next one', fields({}, { timer: TEXT })),
+    { ...repair('discard', 'Deletes the undelivered events of an actor'), answer: WRITTEN },
+    repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
+  ],
+  'PUT /actors/:type/*': [
+    {
+      id: 'createActor',
+      summary: 'Creates an actor',
+      headers: CHANGE,
+      body: fields({}, { input: ANY }),
+      answer: named('Step'),
+      status: 201,
+    },
+  ],
+  'DELETE /actors/:type/*': [
+    { id: 'deleteActor', summary: 'Deletes an actor', headers: CHANGE, answer: WRITTEN },
+  ],
+  'GET /actors/:type': [
+    {
+      id: 'listActors',
+      summary: 'Lists or counts actors',
+      query: QUERIES.list,
+      headers: READ,
+      answer: {
+        anyOf: [
+          pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY, fields: OBJECT }, { retrying: FLAG }), TEXT),
+          fields({
+            count: INDEX,
+            groups: listOf(fields({ ...SUMMARY, count: INDEX }, { retrying: FLAG })),
+            index: INDEX,
+          }),
+        ],
+      },
+    },
+  ],
+  'POST /actors/:type': [
+    {
+      id: 'changeActors',
+      summary: 'Repairs or deletes a page of actors',
+      query: QUERIES.bulk,
+      headers: ['Idempotency-Key'],
+      body: fields(
+        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'discard', 'migrate', 'delete'] } },
+        REPLACEMENT,
+      ),
+      answer: fields(
+        {
+          changed: INDEX,
+          refused: listOf(fields({ id: TEXT, text: TEXT })),
+          next: orNull(TEXT),
+          index: INDEX,
+        },
+        { current: INDEX },
+      ),
+    },
+  ],
+  'GET /actors': [{ id: 'listTypes', summary: 'The types of actors', answer: fields({ types: NAMES }) }],
+  'POST /actors': [
+    {
+      id: 'watchActors',
+      summary: 'Sends the later snapshots of many actors',
+      body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR })) }),
+      media: EVENTS,
+    },
+  ],
+  'GET /outbox': [
+    {
+      id: 'listOutbox',
+      summary: 'The events between actors that are not delivered yet, for `actorum actors check-upgrade`',
+      query: QUERIES.outbox,
+      answer: pageOf(OBJECT, TEXT),
+    },
+  ],
+  'GET /charts': [
+    {
+      id: 'listCharts',
+      summary: 'The charts of the types, and the modules that export them',
+      answer: fields({
+        items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT, indexes: NAMES })),
+        files: NAMES,
+      }),
+    },
+  ],
+  'GET /charts/:type': [{ id: 'getChart', summary: 'The states and transitions of a type', answer: OBJECT }],
+  'GET /': [{ id: 'openConsole', summary: 'Redirects to the console', status: 302 }],
+  'GET /ui': [{ id: 'findConsole', summary: 'Redirects to the console', status: 302 }],
+  'GET /ui/': [{ id: 'getConsole', summary: 'The console', media: 'text/html' }],
+  'POST /batch': [
+    {
+      id: 'batch',
+      summary: 'Carries out many calls for single keys and actors',
+      body: listOf(fields({ method: TEXT, path: TEXT }, { headers: OBJECT, body: TEXT })),
+      answer: listOf(fields({ status: INDEX, headers: OBJECT, body: ANY })),
+    },
+  ],
+  'GET /kv/*': [
+    {
+      id: 'getKey',
+      summary: 'Reads a key, or sends its changes',
+      query: QUERIES.key,
+      headers: READ,
+      answer: ANY,
+      media: EVENTS,
+    },
+  ],
+  'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers: CHANGE, body: ANY, answer: WRITTEN }],
+  'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers: CHANGE, answer: WRITTEN }],
+  'GET /kv': [
+    {
+      id: 'listKeys',
+      summary: 'Lists keys, or sends their changes',
+      query: QUERIES.keys,
+      headers: READ,
+      answer: pageOf(fields({ key: TEXT, value: ANY, index: INDEX }), TEXT),
+      media: EVENTS,
+    },
+  ],
+  'GET /registers/*': [
+    {
+      id: 'getRegister',
+      summary: 'The chart of a key, its state and its versions',
+      answer: fields(
+        {
+          chart: TEXT,
+          state: TEXT,
+          versions: listOf(fields({ value: ANY }, { index: INDEX, ts: NUMBER, vector: OBJECT })),
+        },
+        { context: TEXT },
+      ),
+    },
+  ],
+  'GET /health': [{ id: 'getHealth', summary: 'Whether the node works', answer: OBJECT }],
+  'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
+  'GET /status': [
+    { id: 'getStatus', summary: 'The health of all members, and what needs attention', answer: OBJECT },
+  ],
+  'GET /metrics': [{ id: 'getMetrics', summary: 'Metrics for Prometheus', media: 'text/plain' }],
+  'GET /openapi.json': [{ id: 'getOpenApi', summary: 'This document', answer: OBJECT }],
+  'GET /members': [
+    {
+      id: 'getMembers',
+      summary: 'The members of the cluster',
+      query: ['local', 'progress'],
+      answer: fields({}, { leader: orNull(TEXT), voters: NAMES, learners: NAMES, index: INDEX }),
+    },
+  ],
+  'POST /members': [
+    {
+      id: 'changeMembers',
+      summary: 'One step of a change of members',
+      body: fields({}, { add: NAMES, learners: NAMES, remove: NAMES, if_index: INDEX }),
+      answer: OBJECT,
+    },
+  ],
+  'POST /init': [
+    { id: 'init', summary: 'Founds a cluster whose nodes wait for that', answer: fields({ founded: FLAG }) },
+  ],
+  'POST /compact': [
+    {
+      id: 'compact',
+      summary: 'Returns the space of deleted data on this node to its file system',
+      answer: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
+    },
+  ],
+  'GET /peers': [
+    {
+      id: 'getPeers',
+      summary: 'What a joining node must know',
+      answer: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
+    },
+  ],
+  'GET /leader': [{ id: 'getLeader', summary: 'The leader', answer: fields({ leader: orNull(TEXT) }) }],
+  'POST /leader': [
+    {
+      id: 'transferLeadership',
+      summary: 'Makes a node the leader',
+      body: fields({ to: TEXT }),
+      answer: OBJECT,
+    },
+  ],
+  'GET /backup': [{ id: 'backup', summary: 'The whole state at one moment', media: 'application/jsonl' }],
+  'POST /restore': [
+    { id: 'restore', summary: 'A part of a restore, for `actorum restore`', body: OBJECT, answer: OBJECT },
+  ],
+  'GET /trace': [{ id: 'trace', summary: 'All that the node does from now on', media: 'application/jsonl' }],
+};
+
+const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
+
+/**
+ * Returns the OpenAPI operations for the routes that behave differently in the conflict store than in the Raft store.
+ */
+export function conflictOperations(mode: Mode): Operations {
+  const { headers, read, item, written, deleted } = {
+    lww: {
+      headers: [] as const,
+      read: ANY,
+      item: { value: ANY, ts: NUMBER },
+      written: { ts: NUMBER },
+      deleted: { ts: NUMBER },
+    },
+    vv: {
+      headers: ['Actorum-Context'] as const,
+      read: fields(SIBLINGS),
+      item: SIBLINGS,
+      written: { context: TEXT },
+      deleted: { context: TEXT, remaining: INDEX },
+    },
+  }[mode];
+  const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
+  const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
+  return {
+    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key, as this node has it', answer: read }],
+    'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, answer: fields(written) }],
+    'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, answer: fields(deleted) }],
+    'GET /kv': [
+      { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, answer: page },
+    ],
+    'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', answer: members }],
+    'POST /members': [],
+  };
+}

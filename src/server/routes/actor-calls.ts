@@ -1,0 +1,300 @@
+import type { AnyEventObject } from 'xstate';
+import { canonical } from '../../../machines/json.ts';
+import {
+  type ActorOperation,
+  decodeIdempotencyKey,
+  ERROR,
+  encodeIdempotencyKey,
+  isPlainKey,
+} from '../../../machines/operations.ts';
+import type { ActorService } from '../../actors/actor-service.ts';
+import type { Validation } from '../../actors/executor/validation.ts';
+import { type ActorType, knowsEvent } from '../../actors/model/actor-types.ts';
+import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
+import { answerText, nameOf } from '../../actors/model/record.ts';
+import type { Issue } from '../../actors/model/schemas.ts';
+import { buildUnknownEventError } from '../../actors/owner/reads.ts';
+import { traceRequest } from '../../actors/step/actor-monitor.ts';
+import { isFields } from '../../protocol/values.ts';
+import { hash } from '../../util/hash.ts';
+import type { Question } from '../http/authorization.ts';
+import { type Caller, Permission, showOutcome, showRefusal } from '../http/disclosure.ts';
+import { callExecutor } from '../http/executor-calls.ts';
+import { checkKey, scopeNumberedKey } from '../http/headers.ts';
+import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+
+/**
+ * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.
+ */
+
+export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
+/** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
+const MAX_EVENT_LENGTH = 1024 * 1024;
+/** An error response lists at most this many schema violations. */
+const MAX_ISSUES = 20;
+
+/** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
+export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
+  (
+    | { readonly type: 'send'; readonly event: unknown }
+    | { readonly type: 'create'; readonly input?: unknown }
+    | { readonly type: 'replace'; readonly state: unknown }
+    | { readonly type: 'fire'; readonly timer?: string }
+    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'migrate' | 'remove' }
+  );
+
+/**
+ * Validates, authorizes and executes a write request for one actor.
+ * @returns the log index of the write, the JSON response body, and a signed cursor if an `authorize` hook applies
+ * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
+ */
+export async function callActor(
+  caller: Caller,
+  given: ActorCall,
+): Promise<{ index: number; body: string; cursor?: string | undefined }> {
+  const { actors, ask } = caller;
+  if (given.type === 'discard' && actors.types.get(given.actor) === undefined)
+    return discardOrphans(caller, given);
+  const type = actors.types.get(given.actor) ?? (await throwUnknownType(caller, given.actor));
+  if (typeof given.id !== 'string') throw malformed(`the id is ${typeof given.id}; it must be a string`);
+  checkKey(given.id, 'id');
+  if (given.type === 'send') checkEvent(given.event);
+  if (given.type === 'replace') checkState(given.state);
+  const field = given.type === 'send' ? 'event' : given.type === 'replace' ? 'state' : 'input';
+  const encoded = field in given ? encodeField(actors, given[field as keyof ActorCall], field) : null;
+  const parsed = type.schemas === null ? null : await validateCall(actors, type, given, encoded);
+  const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
+  let call = given;
+  if (ask !== null) await ask(buildQuestion(call, text));
+  if (ask !== null && call.once !== undefined) {
+    const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
+    call = { ...call, once: encodeIdempotencyKey(key) };
+  }
+  if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
+  const op =
+    call.type === 'send'
+      ? withConditions(
+          { type: 'send', actor: call.actor, id: call.id, event: text as string } as const,
+          call.ifIndex ?? null,
+          call.once === undefined ? null : decodeIdempotencyKey(call.once),
+        )
+      : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
+  if (call.once !== undefined && (parsed !== null || isPlainKey(decodeIdempotencyKey(call.once))))
+    Object.assign(op, { payloadHash: hashPayload(encoded ?? '') });
+  const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
+    actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
+  );
+  const read = new Permission(caller, 'read', type, call.id);
+  if (index === null || outcome.type === 'error') throw await showRefusal(read, failure(outcome));
+  if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
+  return { index, ...(await showOutcome(read, index, outcome)) };
+}
+
+/**
+ * Hashes an event or input, to detect an idempotency key that is reused for other data. A retry must get the same hash,
+ * so the hash ignores field order, and is taken before a schema adds defaults that may vary.
+ */
+function hashPayload(text: string): number {
+  return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
+}
+
+/** Discards the dead letters of an actor whose type is not in the deployed code. */
+async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index: number; body: string }> {
+  const { actors, ask } = caller;
+  const { actor, id } = call;
+  checkKey(id, 'id');
+  await ask?.(buildQuestion(call, null));
+  const { undelivered } = await readOrFail(actors, actor, id, null);
+  if (undelivered === undefined || (await actors.hasElsewhere?.(actor)))
+    await throwUnknownType(caller, actor);
+  const { outcome, index } = await actors.request({ type: 'discard', actor, id }, ENVELOPE_BYTES);
+  if (index === null || outcome.type === 'error') throw failure(outcome);
+  return { index, body: JSON.stringify({ index }) };
+}
+
+/** Converts a write request into the action that the `authorize` hook decides. `text` is the encoded event or input. */
+function buildQuestion(call: ActorCall, text: string | null): Question {
+  const { actor: type, id } = call;
+  if (call.type === 'send') return { action: 'send', type, id, event: text as string };
+  if (call.type === 'create') return { action: 'create', type, id, input: text ?? JSON.stringify({ id }) };
+  return { action: call.type === 'remove' ? 'delete' : call.type, type, id };
+}
+
+/**
+ * Returns the actor type with this name.
+ * @throws HttpError 404 for an unknown type
+ */
+export async function requireType(caller: Caller, name: string): Promise<ActorType> {
+  return caller.actors.types.get(name) ?? throwUnknownType(caller, name);
+}
+
+/**
+ * Checks that the actor type exists, and that the `authorize` hook allows the action on the actor.
+ * @throws HttpError 401 or 403 if the hook denies it, and 404 for an unknown actor type
+ */
+export async function admit(
+  caller: Caller,
+  action: 'read' | 'history',
+  type: string,
+  id: string,
+): Promise<Permission> {
+  checkKey(id, 'id');
+  const known = caller.actors.types.get(type) ?? (await throwUnknownType(caller, type, id));
+  return new Permission(caller, action, known, id).check();
+}
+
+/**
+ * Throws the error for an actor type that this node does not run.
+ * @param id if given, the 404 lists this actor's dead letters, unless an `authorize` hook applies to the caller
+ * @throws HttpError 503 if another PostgreSQL worker runs the type, and otherwise 404. The 404 message lists the known
+ * types if the caller is allowed to see them
+ */
+async function throwUnknownType({ actors, ask }: Caller, type: string, id?: string): Promise<never> {
+  if (await actors.hasElsewhere?.(type))
+    throw unavailable(
+      `this worker has no actor type ${JSON.stringify(type)}, but another one has; ask that one`,
+    );
+  const mayKnow = await ask?.({ action: 'types' }).catch(() => false);
+  const known = actors.types.names.join(', ');
+  const text =
+    known === ''
+      ? ': this node runs no machines; start every node with --actors FILE'
+      : `: the types are ${known}`;
+  const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
+  const showsKept = id !== undefined && ask === null && known !== '';
+  const { undelivered = '' } = showsKept ? await readOrFail(actors, type, id, null) : {};
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(`{${undelivered}}`));
+}
+
+export type ActorRead = {
+  /** The snapshot as JSON, or null if the actor does not exist. */
+  readonly text: string | null;
+  /** The log index of the actor's last write. */
+  readonly written: number;
+  /** The log index at which the read was served. */
+  readonly index: number;
+  /** A signed form of `index`, from which the client can start a stream. Undefined if no `authorize` hook applies. */
+  readonly cursor: string | undefined;
+  /** Extra fields for the 404 response if the actor does not exist: the dead letters addressed to it. */
+  readonly absent?: object;
+};
+
+/** Reads an actor's snapshot, including its timers, invocations and accepted event types. */
+export async function readActor(read: Permission, seen: number | null): Promise<ActorRead> {
+  const found = await readOrFail(read.caller.actors, read.type.name, read.id, seen);
+  const { view, takes, details, undelivered = '', written = 0, index } = found;
+  const fields = [JSON.stringify(takes), details, undelivered].filter(Boolean).join();
+  const text =
+    view && (await read.show({ text: answerText(written, view, 'takes', fields), view, hasTakes: true }));
+  const cursor = (await read.openCursors())?.issue(index, written || index);
+  // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
+  const absent = view === null && read.caller.ask === null ? JSON.parse(`{${undelivered}}`) : {};
+  return { text, written, index, cursor, absent };
+}
+
+/** Reads the JSON of an actor's current state, for the `snapshot()` function of the `authorize` hook. */
+export async function readView(actors: ActorService, type: string, id: string): Promise<string | null> {
+  return (await readOrFail(actors, type, id, null)).view;
+}
+
+async function readOrFail(actors: ActorService, type: string, id: string, seen: number | null) {
+  const { outcome, index } = await actors.read(type, id, seen);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  return { ...outcome, index: index ?? 0 };
+}
+
+/**
+ * Validates the call's event or input against the machine's schema. The schema runs in the executor.
+ * @throws HttpError 400 if the value is invalid; 503 if, during a rolling deploy, another version of the machine may
+ *   know the event type
+ */
+async function validateCall(
+  actors: ActorService,
+  { machine }: ActorType,
+  call: ActorCall,
+  text: string | null,
+): Promise<Validation | null> {
+  if (call.type !== 'create' && call.type !== 'send') return null;
+  const field = call.type === 'send' ? 'event' : 'input';
+  const returned = await callExecutor(actors.executor, 'validate', {
+    type: call.actor,
+    id: call.id,
+    field,
+    text,
+  });
+  if (returned.failure !== undefined)
+    throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], field);
+  const { issues } = returned.value;
+  if (issues === undefined) return returned.value;
+  const event = call.type === 'send' ? (call.event as AnyEventObject).type : null;
+  if (event !== null && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, event))
+    throw unavailable(buildUnknownEventError(call.actor, event).text);
+  throw buildInvalid(issues, field);
+}
+
+/**
+ * Throws if an event would create its target actor with invalid input. An event for an actor that does not exist
+ * creates it with the input `{ id }`, and `issues` lists why the machine's input schema rejects that input.
+ */
+async function refuseImplicitInput(
+  actors: ActorService,
+  { actor, id }: ActorCall,
+  issues: readonly Issue[],
+): Promise<void> {
+  if ((await readOrFail(actors, actor, id, null)).view !== null) return;
+  throw buildInvalid(
+    issues,
+    'input',
+    `${actor} ${id} does not exist; create it with PUT and an input, because `,
+  );
+}
+
+function buildInvalid(all: readonly Issue[], name: string, before = ''): HttpError {
+  const issues = all.slice(0, MAX_ISSUES);
+  const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
+  return new HttpError(
+    400,
+    ERROR.malformedRequest,
+    before + text.slice(0, 2000),
+    {},
+    { path: issues[0]?.path, issues },
+  );
+}
+
+export function checkStatus(status: string | undefined): void {
+  if (status !== undefined && !STATUSES.includes(status))
+    throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
+}
+
+function checkEvent(event: unknown): void {
+  if (!isFields(event) || typeof event.type !== 'string' || event.type === '')
+    throw malformed('an event must be an object with a type, such as {"type": "PAY"}');
+  // XState raises `xstate.*` events itself, for example when a timer fires. Clients may send only `xstate.route`.
+  if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
+    throw malformed(`${event.type} is an event that only XState may send`);
+}
+
+export function checkState(state: unknown): void {
+  const names = isFields(state) ? Object.keys(state) : [];
+  if (!isFields(state) || names.length === 0 || names.some((name) => name !== 'value' && name !== 'context'))
+    throw malformed('the new state must be {"value": …, "context": {…}}; one of the two may be left out');
+  if ('value' in state && typeof state.value !== 'string' && !isFields(state.value))
+    throw malformed('value must be a state value, such as "paid" or {"shipping": "packed"}');
+  if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
+}
+
+function encodeField(actors: ActorService, value: unknown, field: string): string {
+  let text: string;
+  try {
+    text = actors.types.codec.encode(value, (path) => field + path);
+  } catch (error) {
+    throw malformed((error as Error).message);
+  }
+  return checkLength(text, field);
+}
+
+function checkLength(text: string, field: string): string {
+  if (text.length <= MAX_EVENT_LENGTH) return text;
+  const problem = `the ${field} has ${text.length} characters; at most ${MAX_EVENT_LENGTH} are allowed`;
+  throw new HttpError(413, ERROR.malformedRequest, problem);
+}

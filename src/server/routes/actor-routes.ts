@@ -1,0 +1,408 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { encodeRow } from '../../../machines/durable/encoding.ts';
+import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
+import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
+import { HttpError, malformed } from '../../actors/model/errors.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import { formatHistoryItem } from '../../actors/step/history.ts';
+import { isCurrent } from '../../actors/step/step.ts';
+import { wallMs } from '../../host/clock.ts';
+import { RICH_JSON, revive } from '../../protocol/rich-json.ts';
+import { isFields } from '../../protocol/values.ts';
+import { DURATIONS, durationOf } from '../../util/duration.ts';
+import { Cursors } from '../http/cursors.ts';
+import { type Caller, unlessDenied } from '../http/disclosure.ts';
+import {
+  etag,
+  parseIdempotencyHeaders,
+  parseIdempotencyKey,
+  parseIndex,
+  parseJsonBody,
+  parseKey,
+  parseQuery,
+  wantsEvents,
+} from '../http/headers.ts';
+import { addClientResource, addResource, type RouteContext } from '../http/route-context.ts';
+import { formatPage, parseCondition, parsePage, watch, withConditions } from '../http/route-helpers.ts';
+import { QUERIES } from '../http/route-schemas.ts';
+import {
+  type ActorCall,
+  admit,
+  callActor,
+  checkState,
+  checkStatus,
+  readActor,
+  requireType,
+} from './actor-calls.ts';
+import { checkWhere, countActors, isWhere, listActors, parseWhere, type Selection } from './actor-lists.ts';
+import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
+
+/** The routes under `/actors`, which read, change, list and watch actors. */
+
+const PREFIX = '/actors/';
+const JSON_TYPE = 'application/json; charset=utf-8';
+const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard', 'migrate'] as const;
+const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying'] as const;
+/** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
+const WATCH_BODY_BYTES = 4 * 1024 * 1024;
+
+export function addActorRoutes(routes: RouteContext): void {
+  const { actors } = routes;
+  const cursors = new Cursors(() => actors.secret());
+  const buildCaller = (request: FastifyRequest): Caller => {
+    const ask = routes.bindHook(request);
+    return {
+      actors,
+      ask,
+      openCursors: ask && ((name) => cursors.open(request.raw, name)),
+      isRich: request.headers.accept?.includes(RICH_JSON) === true,
+      headers: request.headers,
+    };
+  };
+  addClientResource(routes, `${PREFIX}:type/*`, {
+    GET: (request, reply) => {
+      const caller = buildCaller(request);
+      if (matchSuffix(request, ['history']) !== null) return history(caller, request, reply);
+      const { actor, id } = parseTarget(request);
+      const isStream = wantsEvents(request);
+      const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
+      if (isStream) return watch(routes, request, reply, (since) => prepareActor(caller, actor, id, since));
+      if (Object.keys(query).some((name) => name !== 'since'))
+        return waitFor(caller, actor, id, query, reply);
+      return read(caller, actor, id, request, reply);
+    },
+    POST: (request, reply) => {
+      const body = parseRichBody(request);
+      // In a path like `/actors/order/a/retry`, `retry` may be a command or part of the actor id. If the body has a
+      // `type`, it is an event, and `retry` is part of the id.
+      const type = isFields(body) && body.type === undefined ? matchSuffix(request, REPAIRS) : null;
+      const { actor, id } = parseTarget(request, type);
+      return change(
+        buildCaller(request),
+        type === null
+          ? { type: 'send', actor, id, event: body }
+          : buildRepair(type, { actor, id }, body as object),
+        request,
+        reply,
+      );
+    },
+    PUT: (request, reply) => {
+      const target = parseTarget(request);
+      const body = parseRichBody(request);
+      if (!isFields(body) || Object.keys(body).some((name) => name !== 'input'))
+        throw malformed('the body must be {"input": …}, or {} for the input {"id": …}');
+      return change(buildCaller(request), { ...body, type: 'create', ...target }, request, reply);
+    },
+    DELETE: (request, reply) =>
+      change(buildCaller(request), { type: 'remove', ...parseTarget(request) }, request, reply),
+  });
+  addClientResource(routes, `${PREFIX}:type`, {
+    GET: (request, reply) => list(routes, buildCaller(request), request, reply),
+    POST: (request) => repairAll(buildCaller(request), request),
+  });
+  addClientResource(
+    routes,
+    '/actors',
+    {
+      GET: async (request) => {
+        parseQuery(request, []);
+        await routes.bindHook(request)?.({ action: 'types' });
+        return { types: actors.types.names };
+      },
+      POST: (request, reply) => {
+        parseQuery(request, []);
+        return watchMany(routes, buildCaller(request), request, reply);
+      },
+    },
+    { POST: 'read' },
+    WATCH_BODY_BYTES,
+  );
+  addResource(routes, '/outbox', {
+    GET: async (request, reply) => {
+      parseQuery(request, QUERIES.outbox);
+      const { after, limit } = parsePage(request);
+      const { items, hasMore, index } = await actors.messages(after, limit);
+      const texts = items.map((message) => JSON.stringify(message));
+      return formatPage(reply, texts, hasMore ? items.at(-1)?.id : null, index);
+    },
+  });
+}
+
+/**
+ * Parses the JSON body. For the content type `RICH_JSON`, also revives the dates, maps and so on listed in `$types`.
+ */
+function parseRichBody(request: FastifyRequest): unknown {
+  const body = parseJsonBody(request);
+  if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
+  return revive(body, (entry) => {
+    const limits =
+      'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
+    throw malformed(
+      `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
+    );
+  });
+}
+
+function readType(request: FastifyRequest): string {
+  return (request.params as { readonly type: string }).type;
+}
+
+/**
+ * Returns the last path segment if it is one of `suffixes` and follows an actor id, and otherwise null. To address an
+ * actor whose id ends in such a suffix, such as `a/history`, clients must percent-encode the slash.
+ */
+function matchSuffix<const T extends string>({ url }: FastifyRequest, suffixes: readonly T[]): T | null {
+  const [path = ''] = url.split('?', 1);
+  const parts = path.slice(PREFIX.length).split('/');
+  return suffixes.find((suffix) => parts.length > 2 && parts.at(-1) === suffix) ?? null;
+}
+
+type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
+
+function parseTarget(request: FastifyRequest, suffix: string | null = null): Target {
+  const actor = readType(request);
+  // Cut the `/actors/TYPE/` prefix from the raw URL instead of building it, because TYPE may be percent-encoded.
+  const { url } = request;
+  const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
+  return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`) };
+}
+
+function buildRepair(type: (typeof REPAIRS)[number] | 'remove', target: Target, fields: object): ActorCall {
+  if (type === 'replace') return { type, ...target, state: fields };
+  if (type === 'fire' && 'timer' in fields && Object.keys(fields).length === 1) {
+    if (typeof fields.timer === 'string') return { type, ...target, timer: fields.timer };
+    throw malformed('timer must be the key of one of the timers that a GET of the actor lists');
+  }
+  const [field] = Object.keys(fields);
+  if (field === undefined) return { type, ...target };
+  throw malformed(`only replace and fire take more fields, and the body has ${JSON.stringify(field)}`);
+}
+
+async function change(
+  caller: Caller,
+  call: ActorCall,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<string> {
+  parseQuery(request, []);
+  const { index, body, cursor } = await callActor(
+    caller,
+    withConditions(call, parseCondition(request), parseIdempotencyHeaders(request)),
+  );
+  reply.header('actorum-index', index).type(JSON_TYPE);
+  if (cursor !== undefined) reply.header('actorum-cursor', cursor);
+  if (call.type !== 'remove') reply.header('etag', etag(index));
+  if (call.type === 'create') reply.code(201);
+  return body;
+}
+
+async function read(
+  caller: Caller,
+  actor: string,
+  id: string,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<string> {
+  const seen = parseSeenIndex(request);
+  const { text, written, index, cursor, absent } = await readActor(
+    await admit(caller, 'read', actor, id),
+    seen,
+  );
+  reply.header('actorum-index', index);
+  if (cursor !== undefined) reply.header('actorum-cursor', cursor);
+  if (text === null) {
+    const details = caller.actors.types.get(actor)?.isExplicit ? { creation: 'explicit' } : {};
+    throw new HttpError(
+      404,
+      ERROR.keyDoesNotExist,
+      `${actor} ${id} does not exist`,
+      {},
+      { ...details, ...absent },
+    );
+  }
+  reply.header('etag', etag(written)).type(JSON_TYPE);
+  return text;
+}
+
+/**
+ * Parses `Actorum-Index`, the latest log index that the client has seen. Null (no header) means a linearizable read.
+ */
+function parseSeenIndex({ headers }: FastifyRequest): number | null {
+  return parseIndex(headers['actorum-index'], 'Actorum-Index');
+}
+
+async function history(caller: Caller, request: FastifyRequest, reply: FastifyReply): Promise<string> {
+  const { actor, id } = parseTarget(request, 'history');
+  const after = parseIndex(parseQuery(request, QUERIES.history).after, 'after') ?? 0;
+  const { limit } = parsePage(request);
+  const permission = await admit(caller, 'history', actor, id);
+  const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
+  if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
+  const { items, hasMore, index, isTruncated } = found;
+  // Authorize each step separately, because the actor may have belonged to another user at the time of that step.
+  const shown = await Promise.all(
+    items.map(({ index: at, step }) =>
+      unlessDenied(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
+    ),
+  );
+  const texts = shown.filter((text) => text !== null);
+  return formatPage(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
+}
+
+/**
+ * Parses a request's actor filter and pagination cursor. The `olderThan` filter is converted to a cutoff time once, and
+ * the cursor carries that time to later pages. If the cutoff advanced with each page, a slow bulk update could select
+ * actors that it has already changed.
+ */
+function parseSelection(
+  { actors }: Caller,
+  { state, status, version, olderThan, retrying }: { readonly [name in (typeof FILTERS)[number]]?: string },
+  given: string | null,
+): { readonly filter: ActorFilter; readonly after: string | null; buildCursor(position: string): string } {
+  checkStatus(status);
+  if (retrying !== undefined && retrying !== 'true')
+    throw malformed(`retrying is ${JSON.stringify(retrying)}; it takes only true`);
+  const filter: ActorFilter = { state, status, version, retrying: retrying === 'true' || undefined };
+  if (olderThan === undefined) return { filter, after: given, buildCursor: (id) => id };
+  const ageMs = durationOf(olderThan);
+  if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
+  const [, first, after = null] = /^(\d+)\/(\d+\/.+)$/s.exec(given ?? '') ?? [];
+  if (given !== null && after === null)
+    throw malformed(
+      `after is ${JSON.stringify(given)}; with olderThan it takes the "next" of the previous page`,
+    );
+  const beforeMs = Math.min(
+    Math.max(0, Math.floor((actors.wallMs ?? wallMs)() - ageMs)),
+    Number(first ?? Number.POSITIVE_INFINITY),
+  );
+  return {
+    filter: { ...filter, beforeMs },
+    after,
+    buildCursor: (position) => `${beforeMs}/${position}`,
+  };
+}
+
+function parseFlag(text: string | undefined, name: string): boolean {
+  if (text === undefined || text === 'true' || text === 'false') return text === 'true';
+  throw malformed(`${name} is ${JSON.stringify(text)}; it takes true or false`);
+}
+
+/**
+ * Authorizes a list or count request, and returns its actor type and filter.
+ * @throws HttpError 401 or 403 if the `authorize` hook denies it, 404 for an unknown type, and 400 for an unknown index
+ */
+async function select(
+  caller: Caller,
+  action: 'list' | 'count',
+  filter: ActorFilter,
+  request: FastifyRequest,
+): Promise<Selection> {
+  const type = await requireType(caller, readType(request));
+  const where = parseWhere(request.query as never);
+  const texts = Object.fromEntries(where.map(({ name, text }) => [name, text]));
+  await caller.ask?.({ action, type: type.name, where: texts });
+  checkWhere(caller, type, where);
+  return {
+    caller,
+    type: type.name,
+    filter: where.length === 0 ? filter : { ...filter, where },
+    seen: parseSeenIndex(request),
+    isAbandoned: () => request.socket.destroyed,
+  };
+}
+
+async function list(
+  routes: RouteContext,
+  caller: Caller,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<unknown> {
+  const query = parseQuery(request, QUERIES.list);
+  const [isCount, isStored] = [parseFlag(query.count, 'count'), parseFlag(query.stored, 'stored')];
+  const { limit, after: given } = parsePage(request);
+  const { filter, after, buildCursor } = parseSelection(caller, query, given);
+  const selection = await select(caller, isCount ? 'count' : 'list', filter, request);
+  if (!isCount) {
+    if (isStored) {
+      routes.authorize(request, 'read');
+      await caller.ask?.({ action: 'backup' });
+    }
+    const page = { after, limit, withRows: isStored };
+    const { items, hasMore, index } = await listActors(selection, page);
+    const texts = items.map(({ actor, row }) =>
+      JSON.stringify(isStored ? { ...actor, stored: row && encodeRow(row) } : actor),
+    );
+    return formatPage(reply, texts, hasMore ? buildCursor(items.at(-1)?.position ?? '') : null, index);
+  }
+  const { groups, index } = await countActors(selection);
+  reply.header('actorum-index', index);
+  return { count: groups.reduce((sum, { count }) => sum + count, 0), groups, index };
+}
+
+/**
+ * Applies one action, such as retry, pause or delete, to a page of the actors that match a filter. This is not atomic:
+ * each actor is committed separately.
+ */
+async function repairAll(caller: Caller, request: FastifyRequest): Promise<object> {
+  const actor = readType(request);
+  const query = parseQuery(request, QUERIES.bulk);
+  const { limit, after: given } = parsePage(request);
+  const { filter, after, buildCursor } = parseSelection(caller, query, given);
+  const selection = await select(caller, 'list', filter, request);
+  const body = parseRichBody(request);
+  const { action, ...fields } = isFields(body) ? body : { action: null };
+  const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
+  if (type === undefined)
+    throw malformed(
+      `the body must be {"action": …} with ${REPAIRS.join(', ')} or delete; an event needs an id in the path`,
+    );
+  const isFiltered = FILTERS.some((name) => name in query) || Object.keys(query).some(isWhere);
+  if (!isFiltered && !parseFlag(query.all, 'all'))
+    throw malformed(
+      `this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, where.NAME, or all=true`,
+    );
+  buildRepair(type, { actor, id: '' }, fields);
+  if (type === 'replace') checkState(fields);
+  // Ignore the `Idempotency-Floor` header, because it makes the store track idempotency keys per client instead of per
+  // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
+  const key = request.headers['idempotency-key'];
+  const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
+  const found = await listActors(selection, { after, limit, withRows: type === 'migrate' });
+  const needsStep = ({ actor: { id }, row }: FoundActor) =>
+    type !== 'migrate' || row === null || !isCurrent(caller.actors.types, nameOf(actor, id), row);
+  const page = found.items.filter(needsStep).map((item) => item.actor);
+  // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
+  const isConditional = isFiltered && (type === 'remove' || type === 'replace');
+  const results = await Promise.allSettled(
+    page.map(({ id, index }) =>
+      callActor(
+        { ...caller, openCursors: null, isRich: false, headers: null },
+        buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
+      ),
+    ),
+  );
+  const refused = results.flatMap((result, position) => {
+    if (result.status === 'fulfilled') return [];
+    if (!(result.reason instanceof HttpError)) throw result.reason;
+    const { status, message } = result.reason;
+    const id = page[position]?.id;
+    if (status === 412)
+      return { id, text: `${actor} ${id} took a step after its selection; select it again` };
+    if (status < 429) return { id, text: message };
+    throw new HttpError(
+      504,
+      ERROR.timeout,
+      `some of the actors may have changed, and others not: ${message}`,
+    );
+  });
+  const next = found.hasMore ? buildCursor(found.items.at(-1)?.position ?? '') : null;
+  const indexes = results.map((result) => (result.status === 'fulfilled' ? result.value.index : 0));
+  const current = type === 'migrate' ? { current: found.items.length - page.length } : {};
+  return {
+    changed: page.length - refused.length,
+    ...current,
+    refused,
+    next,
+    index: Math.max(found.index, ...indexes),
+  };
+}

@@ -1,0 +1,374 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { headOf } from '../../../machines/durable/changes.ts';
+import { ERROR } from '../../../machines/operations.ts';
+import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
+import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
+import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
+import { isActiveIn } from '../../actors/model/migration.ts';
+import { monotonicMs, NamedTimers } from '../../host/clock.ts';
+import { isCount, isFields } from '../../protocol/values.ts';
+import { DURATIONS, durationOf } from '../../util/duration.ts';
+import { describeState } from '../http/actor-answers.ts';
+import { type Caller, isDeletion, type Permission, StreamDisclosure } from '../http/disclosure.ts';
+import { type Cursor, etag, parseCursor, parseJsonBody } from '../http/headers.ts';
+import type { RouteContext } from '../http/route-context.ts';
+import { beginEvents } from '../http/route-helpers.ts';
+import { admit, checkStatus, readActor } from './actor-calls.ts';
+
+/** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
+
+/** How often an open stream is authorized again, in case the user's session has ended. */
+const RECHECK_MS = 60_000;
+
+type ActorSink = ChangeSink & {
+  /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
+  schedule?(decide: () => Promise<void>): void;
+};
+
+type ActorStream = Required<Omit<PreparedStream, 'open'>> & { open(sink: ActorSink): void };
+
+/**
+ * Authorizes and prepares a stream of an actor's snapshots.
+ * @throws HttpError if the client may not read the actor, or the snapshots after `since` are no longer stored
+ */
+export async function prepareActor(
+  caller: Caller,
+  type: string,
+  id: string,
+  since: Cursor | null,
+): Promise<ActorStream> {
+  return prepareAdmitted(await admit(caller, 'read', type, id), since);
+}
+
+async function prepareAdmitted(read: Permission, since: Cursor | null): Promise<ActorStream> {
+  const [{ index, open }, disclosure] = await StreamDisclosure.open(read, since);
+  return {
+    index,
+    cursorOf: (at) => disclosure.cursorOf(at),
+    open: (sink) => open(filterSink(sink, read, disclosure)),
+  };
+}
+
+/** Wraps `sink` so that it gets only what the client may see. The stream pauses while the `authorize` hook runs. */
+function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): ChangeSink {
+  const { schedule = (decide) => void decide() } = sink;
+  let checkedMs = monotonicMs();
+  let isDeciding = false;
+  let hasFailed = false;
+  let resume = () => {};
+  const fail = (error: unknown) => {
+    if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
+    hasFailed = true;
+  };
+  const send = (at: number, text: string | null) => !hasFailed && (text === null || sink.change(at, text));
+  // Reauthorizes the stream if due. It is called on changes too, because a slow client gets no keep-alives.
+  const recheckIfDue = () => {
+    if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
+    checkedMs = monotonicMs();
+    read.check().catch(fail);
+  };
+  return {
+    change(at, data) {
+      recheckIfDue();
+      const decision = disclosure.decide(at, data);
+      if (typeof decision !== 'function') return send(at, decision);
+      isDeciding = true;
+      const finish = (text: string | null) => {
+        isDeciding = false;
+        if (send(at, text)) resume();
+      };
+      schedule(() => decision().then(finish).catch(fail));
+      return false;
+    },
+    progress(at) {
+      recheckIfDue();
+      return !hasFailed && sink.progress(at);
+    },
+    on(event, listener) {
+      if (event === 'close') return sink.on(event, listener);
+      resume = listener;
+      return sink.on(event, () => isDeciding || listener());
+    },
+    fail,
+    end: () => sink.end(),
+    destroy: () => sink.destroy(),
+  };
+}
+
+/** Reads the state value and the status from the JSON of a snapshot whose first field is `index`. */
+function parseHead(text: string): ReturnType<typeof headOf> {
+  return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
+}
+
+/** The maximum number of actors that one stream can watch. Requests for more get 400. */
+export const MAX_WATCHED = 1000;
+/**
+ * The maximum number of bytes buffered for a slow client before its stream is closed. The limit is high, because each
+ * watched actor may still write one snapshot after the buffer has signalled backpressure.
+ */
+const MAX_UNREAD_BYTES = 32 * 1024 * 1024;
+/** The maximum number of concurrent `authorize` checks per response. It bounds memory, as a snapshot can be 12 MB. */
+const MAX_DECIDING = 16;
+
+/** Flow control for the actors that share one response. They queue while the client or the `authorize` hook is slow. */
+class Turns {
+  /** True while the response's buffer is full, until its `drain` event. */
+  isFull = false;
+  /** The callbacks to run when the response can accept data again, in FIFO order. */
+  readonly waiting = new Set<() => void>();
+  #deciding = 0;
+
+  get hasRoom(): boolean {
+    return !this.isFull && this.#deciding < MAX_DECIDING;
+  }
+
+  schedule(decide: () => Promise<void>): void {
+    if (!this.hasRoom) return void this.waiting.add(() => this.schedule(decide));
+    this.#deciding += 1;
+    void decide().finally(() => {
+      this.#deciding -= 1;
+      this.advance();
+    });
+  }
+
+  advance(): void {
+    for (const next of this.waiting) {
+      if (!this.hasRoom) return;
+      this.waiting.delete(next);
+      next();
+    }
+  }
+}
+
+/**
+ * Handles `POST /actors`: watches many actors over one stream of server-sent events. The client can give a separate
+ * start index for each actor.
+ */
+export async function watchMany(
+  routes: RouteContext,
+  caller: Caller,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const toHttpError = (error: unknown) => routes.toHttpError(error, request, reply);
+  const streams = await Promise.all(
+    parseWatchedActors(request).map(({ type, id, since }) =>
+      prepareActor(caller, type, id, since).catch((error) => {
+        // On overload or an outage, fail the whole request, so that the client tries another node. Any other error is
+        // reported for this actor only.
+        if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
+        return toHttpError(error);
+      }),
+    ),
+  );
+  const response = beginEvents(routes, reply);
+  if (response === null) return reply;
+  const turns = new Turns();
+  /** Maps each watched actor's position in the request to the callback that closes its stream. */
+  const closers = new Map<number, () => void>();
+  const closeAll = () => {
+    for (const close of closers.values()) close();
+    closers.clear();
+  };
+  const write = (text: string) => {
+    if (reply.raw.writableLength > MAX_UNREAD_BYTES) {
+      response.destroy();
+      closeAll();
+    }
+    if (response.destroyed || response.writableEnded || !response.write(text)) turns.isFull = true;
+  };
+  const refuse = (actor: number, { status, body }: HttpError) =>
+    write(`data: ${JSON.stringify({ actor, status, error: body })}\n\n`);
+  response.on('drain', () => {
+    turns.isFull = false;
+    turns.advance();
+  });
+  response.on('close', closeAll);
+  for (const [actor, stream] of streams.entries()) {
+    if (stream instanceof HttpError) refuse(actor, stream);
+    else closers.set(actor, () => {});
+  }
+  write(': open\n\n');
+  for (const [actor, stream] of streams.entries()) {
+    if (stream instanceof HttpError || response.destroyed) continue;
+    let onDrain = () => {};
+    const resume = () => onDrain();
+    const offer = (text: string | null) => {
+      if (text !== null) write(text);
+      if (!turns.hasRoom) turns.waiting.add(resume);
+      return turns.hasRoom;
+    };
+    // A deleted or missing actor has no stored history, so its watch can resume only from a recent log index. While the
+    // actor may not exist, the client is therefore sent the latest index periodically. `reached` is the last index
+    // sent, or infinity once the actor is known to exist, which stops these updates.
+    let reached = stream.index;
+    stream.open({
+      change(index, data) {
+        reached = isDeletion(data) ? index : Number.POSITIVE_INFINITY;
+        const cursor = caller.ask === null ? '' : `,"cursor":"${stream.cursorOf(index)}"`;
+        return offer(`data: {"actor":${actor}${cursor},"snapshot":${data}}\n\n`);
+      },
+      progress(index) {
+        if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
+        reached = index;
+        return offer(`reached: ${actor} ${stream.cursorOf(index)}\n\n`);
+      },
+      on(event, listener) {
+        if (event === 'close') closers.set(actor, listener);
+        else onDrain = listener;
+      },
+      schedule: (decide) => turns.schedule(decide),
+      fail(error) {
+        refuse(actor, toHttpError(error));
+        turns.waiting.delete(resume);
+        closers.get(actor)?.();
+        closers.delete(actor);
+        if (closers.size === 0) this.end();
+      },
+      end: () => response.writableEnded || response.end(),
+      destroy: () => response.destroy(),
+    });
+  }
+  if (closers.size === 0 && !response.writableEnded) response.end();
+  return reply;
+}
+
+function parseWatchedActors(
+  request: FastifyRequest,
+): readonly { type: string; id: string; since: Cursor | null }[] {
+  const body = parseJsonBody(request);
+  const actors = isFields(body) ? body.actors : null;
+  if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
+    throw malformed(
+      `the body must be {"actors": [{"type", "id", "since"}]} with 1 to ${MAX_WATCHED} actors; an event needs a type and an id in the path`,
+    );
+  return actors.map((one, position) => {
+    const { type, id, since = '' } = isFields(one) ? one : { type: null, id: null };
+    if (typeof type !== 'string' || typeof id !== 'string' || !(isCount(since) || typeof since === 'string'))
+      throw malformed(
+        `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
+      );
+    return { type, id, since: parseCursor(String(since), `actors[${position}].since`) };
+  });
+}
+
+const DEFAULT_WAIT_MS = 30_000;
+const MAX_WAIT_MS = 300_000;
+
+export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' | 'since']?: string };
+
+/**
+ * Long poll: responds with the first snapshot that matches the query's `state`, `tag` and `status`. If the query has
+ * none of these, waits until the actor is done.
+ * @throws HttpError 409 if the actor ends or fails without matching, and 412 on timeout
+ */
+export async function waitFor(
+  caller: Caller,
+  type: string,
+  id: string,
+  query: WaitQuery,
+  reply: FastifyReply,
+): Promise<string> {
+  const waitMs = query.wait === undefined ? DEFAULT_WAIT_MS : durationOf(query.wait);
+  if (waitMs === null || waitMs > MAX_WAIT_MS)
+    throw malformed(`wait is ${JSON.stringify(query.wait)}; it takes ${DURATIONS}, up to 5 minutes`);
+  const since = parseCursor(query.since, 'since');
+  const read = await admit(caller, 'read', type, id);
+  const present = await readActor(read, null);
+  const isMet = compileCondition(read.type, query);
+  let last: ReturnType<typeof headOf> | null = null;
+  /** Returns true, and sets the response headers, if this snapshot meets the condition. */
+  const take = (index: number, text: string): boolean => {
+    last = parseHead(text);
+    if (isMet(last)) {
+      reply
+        .header('actorum-index', index)
+        .header('etag', etag(index))
+        .type('application/json; charset=utf-8');
+      return true;
+    }
+    if (last.status === 'active' || last.status === 'paused') return false;
+    const problem = `${type} ${id} has the status ${last.status}, and does not meet the condition`;
+    throw new HttpError(409, ERROR.abort, problem, {}, last);
+  };
+  const { text, written } = present;
+  // If the actor has changed after index `since`, skip its current snapshot and replay its history from `since`,
+  // because an earlier snapshot may be the first match.
+  if (text !== null && written <= (since?.index ?? written) && take(written, text)) return text;
+  const stream = await prepareAdmitted(
+    read,
+    since ?? parseCursor(present.cursor ?? `${present.index}`, 'cursor'),
+  );
+  /** Reads the actor once more at the timeout. The stream may have missed changes because this node is partitioned. */
+  const conclude = async () => {
+    const { text, written } = await readActor(read, null);
+    if (text !== null && take(written, text)) return text;
+    const problem = `${type} ${id} has not met the condition within ${waitMs} ms; ask again`;
+    throw new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {});
+  };
+  const timers = new NamedTimers();
+  const closers: (() => void)[] = [];
+  let isOver = false;
+  return new Promise<string>((resolve, reject) => {
+    if (reply.raw.destroyed) return reject(unavailable('the connection is closed', 429));
+    timers.set('wait', waitMs, () => {
+      isOver = true;
+      resolve(conclude());
+    });
+    reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
+    const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
+    const sink: ActorSink = {
+      change(index, data) {
+        try {
+          if (isOver) return false;
+          if (!take(index, data)) return true;
+          resolve(data);
+        } catch (error) {
+          reject(error);
+        }
+        return false;
+      },
+      progress: () => true,
+      on: (event, listener) => event === 'close' && closers.push(listener),
+      fail: reject,
+      end: lost,
+      destroy: lost,
+    };
+    stream.open(sink);
+  }).finally(() => {
+    timers.clearAll();
+    for (const close of closers) close();
+  });
+}
+
+/**
+ * Builds a predicate that tests a snapshot against the `state`, `tag` and `status` of a long poll.
+ * @throws HttpError 400 if the machine has no such state or tag, because the poll could never succeed
+ */
+function compileCondition(
+  { name, machine }: ActorType,
+  query: WaitQuery,
+): (head: ReturnType<typeof headOf>) => boolean {
+  const { state, tag, status = (state ?? tag) === undefined ? 'done' : undefined } = query;
+  checkStatus(status);
+  const states = listStates(machine.root).slice(1);
+  const check = (what: string, given: string | undefined, known: readonly string[]) => {
+    if (given === undefined || known.includes(given)) return;
+    const list = known.length === 0 ? 'it has none' : `its ${what}s are ${[...new Set(known)].join(', ')}`;
+    throw malformed(`${name} has no ${what} ${JSON.stringify(given)}; ${list}`);
+  };
+  check(
+    'state',
+    state,
+    states.map(({ path }) => path.join('.')),
+  );
+  check(
+    'tag',
+    tag,
+    [machine.root, ...states].flatMap(({ tags }) => tags),
+  );
+  return (head) =>
+    head.status === (status ?? head.status) &&
+    (state === undefined || (head.value !== null && isActiveIn(head.value, state.split('.')))) &&
+    (tag === undefined || describeState(machine, head.value).tags.includes(tag));
+}

@@ -1,0 +1,123 @@
+import { createHash } from 'node:crypto';
+import { parseJson } from '../../../machines/json.ts';
+import type { BackupPages } from '../../actors/backup-store.ts';
+import { isFields } from '../../protocol/values.ts';
+
+/**
+ * The backup file format: a JSON Lines file with the store's entire state at one log index. The first line is a header,
+ * and each following line is a `BackupRecord`. The last line holds the SHA-256 of all preceding bytes.
+ */
+
+const FORMAT = { format: 'actorum-backup', version: 2 } as const;
+
+/**
+ * Yields the contents of a backup file in chunks.
+ * @param pages batches of records, each record already encoded as JSON
+ */
+export async function* formatBackup(
+  header: { readonly cluster: string; readonly index: number; readonly time: number },
+  pages: BackupPages,
+): AsyncGenerator<string, void> {
+  const sum = createHash('sha256');
+  const piece = (lines: readonly string[]) => {
+    const text = `${lines.join('\n')}\n`;
+    sum.update(text);
+    return text;
+  };
+  yield piece([JSON.stringify({ ...FORMAT, ...header })]);
+  for await (const page of pages) yield piece(page);
+  yield `${JSON.stringify({ sha256: sum.digest('hex') })}\n`;
+}
+
+/** The summary of a backup: the index at which it was taken, its size, its record counts and its checksum. */
+export type BackupContent = {
+  index: number;
+  bytes: number;
+  keys: number;
+  actors: number;
+  steps: number;
+  messages: number;
+  sha256: string;
+};
+
+const COUNTED = { key: 'keys', actor: 'actors', history: 'steps', message: 'messages' } as const;
+
+/** Parses and verifies a backup incrementally. */
+export class BackupReader {
+  /** The summary of the bytes read so far. */
+  readonly content: BackupContent = {
+    index: 0,
+    bytes: 0,
+    keys: 0,
+    actors: 0,
+    steps: 0,
+    messages: 0,
+    sha256: '',
+  };
+  readonly #sum = createHash('sha256');
+  #unfinished: Buffer[] = [];
+  #lines = 0;
+  #hasEnded = false;
+
+  /**
+   * Consumes the next chunk of the file.
+   * @returns the records completed by this chunk, as JSON. Do not trust them until `end` has returned, because the
+   *   checksum is in the last line
+   * @throws Error if the file is not a backup, or is corrupt
+   */
+  take(bytes: Buffer): readonly string[] {
+    const records: string[] = [];
+    this.content.bytes += bytes.length;
+    let start = 0;
+    // Split only at `\n`. Values may contain U+2028 and other characters that line readers treat as line breaks.
+    for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
+      const record = this.#line(
+        Buffer.concat([...this.#unfinished.splice(0), bytes.subarray(start, end + 1)]),
+      );
+      if (record !== null) records.push(record);
+      start = end + 1;
+    }
+    if (start < bytes.length) this.#unfinished.push(bytes.subarray(start));
+    if (this.#lines === 0 && this.content.bytes > 4096) throw new Error('this is no backup of actorum');
+    return records;
+  }
+
+  /** Call this after the last chunk. Returns the backup's summary, or throws if the file is truncated or corrupt. */
+  end(): BackupContent {
+    if (this.content.bytes === 0) throw new Error('the backup is empty');
+    if (this.#hasEnded && this.#unfinished.length === 0) return this.content;
+    if (this.#lines === 0) throw new Error('this is no backup of actorum');
+    throw new Error(
+      `the backup is ${this.#hasEnded ? 'damaged' : 'incomplete'}: it ends after line ${this.#lines}`,
+    );
+  }
+
+  #line(line: Buffer): string | null {
+    const { content } = this;
+    const text = line.toString('utf8', 0, line.length - 1);
+    const first = /^\{"(\w+)":/.exec(text)?.[1];
+    this.#lines += 1;
+    if (this.#lines === 1) this.#header(text);
+    else if (this.#hasEnded || first === undefined)
+      throw new Error(`line ${this.#lines} of the backup is damaged`);
+    else if (first === 'sha256') {
+      content.sha256 = this.#sum.digest('hex');
+      if (text !== JSON.stringify({ sha256: content.sha256 }))
+        throw new Error('the backup is damaged: its checksum does not match');
+      this.#hasEnded = true;
+      return null;
+    } else if (Object.hasOwn(COUNTED, first)) content[COUNTED[first as keyof typeof COUNTED]] += 1;
+    this.#sum.update(line);
+    return this.#lines === 1 ? null : text;
+  }
+
+  #header(text: string): void {
+    const header = parseJson(text);
+    if (!isFields(header) || header.format !== FORMAT.format) throw new Error('this is no backup of actorum');
+    if (header.version !== FORMAT.version)
+      throw new Error(
+        `the backup has version ${header.version}, and this program reads ${FORMAT.version}; restore it with the version of actorum that wrote it`,
+      );
+    this.content.index = Number(header.index);
+  }
+}

@@ -1,0 +1,115 @@
+import { pipeline } from 'node:stream/promises';
+import type { FastifyRequest } from 'fastify';
+import { parseJson } from '../../../machines/json.ts';
+import type { RestoreOperation } from '../../../machines/operations.ts';
+import type { BackupStore } from '../../actors/backup-store.ts';
+import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
+import { wallMs, yieldToEventLoop } from '../../host/clock.ts';
+import { isRestoreOperation } from '../../protocol/state-items.ts';
+import { isCount, isFields, nestsTooDeep } from '../../protocol/values.ts';
+import { addResource, type RouteContext } from '../http/route-context.ts';
+import { failure } from '../http/route-helpers.ts';
+import { formatBackup } from './backup-file.ts';
+
+/** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */
+
+/**
+ * The maximum number of concurrent backups; further requests get 429. Each running backup keeps a snapshot of the store
+ * on disk. Backups by admin clients and backups by all other clients are counted separately.
+ */
+const MAX_BACKUPS = 4;
+/** A backup is aborted if its client reads nothing for this long. */
+const IDLE_MS = 60_000;
+/**
+ * The maximum body size of one `/restore` request. It is small enough to fit in one message between nodes, and large
+ * enough for the largest possible actor as escaped JSON.
+ */
+const MAX_PART_BYTES = 15 * 1024 * 1024;
+const INDEX_GAP = 2 ** 32;
+
+export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
+  const { authorize } = routes;
+  const open = { admin: 0, other: 0 };
+  const classifyClient = (request: FastifyRequest) => {
+    try {
+      authorize(request, 'admin');
+      return 'admin';
+    } catch (error) {
+      if (error instanceof HttpError) return 'other';
+      throw error;
+    }
+  };
+
+  addResource(routes, '/backup', {
+    GET: async (request, reply) => {
+      const kind = classifyClient(request);
+      if (open[kind] >= MAX_BACKUPS)
+        throw unavailable(`${MAX_BACKUPS} backups are under way at this node`, 429);
+      open[kind] += 1;
+      const sent = store.backup(async (header, pages) => {
+        async function* pieces() {
+          if (request.method === 'HEAD') return;
+          for await (const piece of formatBackup({ ...header, time: wallMs() }, pages)) {
+            yield piece;
+            await yieldToEventLoop();
+          }
+        }
+        reply.hijack();
+        reply.raw.writeHead(200, {
+          'content-type': 'application/jsonl',
+          'cache-control': 'no-store',
+          connection: 'close',
+        });
+        request.socket.setTimeout(IDLE_MS, () => request.socket.destroy());
+        await pipeline(pieces, reply.raw);
+      });
+      try {
+        await sent;
+      } catch (error) {
+        // After the headers are sent, an error just closes the connection. The client notices the failure, because the
+        // backup then lacks its final checksum line.
+        if (!reply.sent) throw error;
+      } finally {
+        open[kind] -= 1;
+      }
+      return reply;
+    },
+  });
+
+  addResource(
+    routes,
+    '/restore',
+    {
+      POST: async ({ body }) => {
+        const text = typeof body === 'string' ? body : '';
+        const { outcome, index } = await store.restore(parseRestore(text), text.length);
+        if (outcome.type === 'error') throw failure(outcome);
+        return { index };
+      },
+    },
+    { POST: 'admin' },
+    MAX_PART_BYTES,
+  );
+}
+
+/**
+ * Chooses the log index at which a restored cluster continues. The new cluster must not reuse any index of the old one,
+ * which may have kept running after the backup was taken at index `used`.
+ * Normally the result is the current time in microseconds: a cluster uses fewer than one index per microsecond, so no
+ * earlier cluster has reached this number. If the time is not above `used`, the result is at least `used + INDEX_GAP`.
+ * `join_cluster` in stores/postgres/schema.ts applies the same rule.
+ */
+function chooseRestoreIndex(used: number): number {
+  const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);
+  return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
+}
+
+function parseRestore(text: string): RestoreOperation {
+  const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
+  const { id, action, part, records, parts, index } = isFields(body) ? body : {};
+  const floor = isCount(index) ? chooseRestoreIndex(index) : null;
+  const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
+  const op = { type: 'restore', id, action, ...fields };
+  if (isRestoreOperation(op)) return op;
+  throw malformed('the body is no valid part of a backup; use "actorum restore"');
+}

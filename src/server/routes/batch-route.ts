@@ -1,0 +1,182 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { parseJson } from '../../../machines/json.ts';
+import { ERROR } from '../../../machines/operations.ts';
+import { HttpError, malformed } from '../../actors/model/errors.ts';
+import { yieldToEventLoop } from '../../host/clock.ts';
+import { RICH_JSON } from '../../protocol/rich-json.ts';
+import { isFields, nestsTooDeep } from '../../protocol/values.ts';
+import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
+
+/**
+ * `POST /batch` runs many key and actor calls in one HTTP request. Each call goes through its normal route handler, so
+ * it is validated, authorized and answered exactly like a separate request.
+ */
+
+export const MAX_CALLS = 256;
+/**
+ * The maximum total length of the response bodies in a batch, in characters. Calls whose response does not fit get 504,
+ * and the client must retry them individually.
+ */
+const MAX_LENGTH = 8 * 1024 * 1024;
+/** The maximum number of concurrent actor reads in one batch. This bounds memory, because one actor can be 12 MB. */
+const ACTOR_READS = 16;
+/** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
+export const CALL_HEADERS: readonly string[] = [
+  'idempotency-key',
+  'idempotency-floor',
+  'if-match',
+  'if-none-match',
+  'actorum-index',
+  'actorum-context',
+  'content-type',
+  'traceparent',
+];
+const METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies Method[];
+/** Matches the path of one key or actor. Like `HEADER` below, it accepts only characters that are valid in HTTP. */
+const PATH = /^\/(?:kv|actors\/([^/]+))\/[!-~]*$/;
+const HEADER = /^[\t -~\x80-\xff]*$/;
+const NO_QUERY = Object.freeze({});
+
+export type BatchPorts = {
+  /** Checks the load and rate limits for one call. Throws an `HttpError` 429 if either is exceeded. */
+  admit(request: FastifyRequest): void;
+  answered(method: string, route: string, status: number, seconds: number): void;
+};
+
+/** Collects the response to one call. It implements the methods of `FastifyReply` that the route handlers use. */
+class CallReply {
+  status = 200;
+  headers = '';
+  body = 'null';
+
+  header(name: string, value: string | number): this {
+    this.headers += `,"${name}":${JSON.stringify(String(value))}`;
+    return this;
+  }
+
+  type(): this {
+    return this;
+  }
+
+  code(status: number): this {
+    this.status = status;
+    return this;
+  }
+
+  send(body = 'null'): this {
+    this.body = body;
+    return this;
+  }
+
+  fail({ status, headers, body }: HttpError): void {
+    for (const [name, value] of Object.entries(headers)) this.header(name, value);
+    this.code(status).send(JSON.stringify(body));
+  }
+}
+
+export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
+  const POST: Handler = async (request, reply) => {
+    const calls = parseCalls(request);
+    let mayWrite = false;
+    let length = 0;
+    let isFull = false;
+    const runInGroup = createGroupRunner(ACTOR_READS);
+    const carryOut = async (given: unknown): Promise<string> => {
+      const answer = new CallReply();
+      let found: ReturnType<typeof routeCall> | undefined;
+      try {
+        found = routeCall(routes, request, given);
+        ports.admit(request);
+        if (found.call.method !== 'GET' && !mayWrite) {
+          routes.authorizeClient(request, 'write');
+          mayWrite = true;
+        }
+        const { handler, call, url } = found;
+        const run = () => handler(call, answer as unknown as FastifyReply);
+        const result = await (call.method === 'GET' && url !== '/kv/*'
+          ? runInGroup(async () => (isFull || reply.raw.destroyed ? throwTooLong() : run()))
+          : run());
+        if (result !== answer) answer.body = typeof result === 'string' ? result : JSON.stringify(result);
+        if (length + answer.body.length > MAX_LENGTH) {
+          isFull = true;
+          throwTooLong();
+        }
+        length += answer.body.length;
+      } catch (error) {
+        answer.fail(routes.toHttpError(error, request, reply));
+      }
+      if (found !== undefined)
+        ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);
+      return `{"status":${answer.status},"headers":{${answer.headers.slice(1)}},"body":${answer.body}}`;
+    };
+    const { openResponses } = routes;
+    openResponses.count += calls.length;
+    const answers = await Promise.all(calls.map(carryOut)).finally(
+      () => (openResponses.count -= calls.length),
+    );
+    reply.type('application/json; charset=utf-8');
+    return `[${answers.join()}]`;
+  };
+  addClientResource(routes, '/batch', { POST }, { POST: 'read' });
+}
+
+function throwTooLong(): never {
+  throw new HttpError(504, ERROR.timeout, 'the answers of this batch are too long; repeat this call alone');
+}
+
+/** Returns a function that runs tasks in groups of `size`. Between two groups it yields to the event loop. */
+function createGroupRunner(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
+  let before: Promise<void> | null = null;
+  const group: Promise<unknown>[] = [];
+  return (task) => {
+    if (group.length === size) before = Promise.allSettled(group.splice(0)).then(yieldToEventLoop);
+    const result = before === null ? task() : before.then(task);
+    group.push(result);
+    return result;
+  };
+}
+
+function parseCalls({ body }: FastifyRequest): readonly unknown[] {
+  const calls = typeof body === 'string' && !nestsTooDeep(body) ? parseJson(body) : null;
+  if (Array.isArray(calls) && calls.length <= MAX_CALLS) return calls;
+  throw malformed(
+    `the body must be a list of up to ${MAX_CALLS} calls: {"method", "path", "headers", "body"}`,
+  );
+}
+
+/** Validates one call of a batch, converts it to a request, and finds its route handler. */
+function routeCall({ clientRoutes }: RouteContext, batch: FastifyRequest, given: unknown) {
+  const { method, path, headers = NO_QUERY, body } = isFields(given) ? given : ({} as never);
+  const match = typeof path === 'string' && !/[?#]/.test(path) ? PATH.exec(path) : null;
+  if (match === null || !METHODS.includes(method) || !isFields(headers))
+    throw malformed('a call needs a "method", and the "path" of one key or actor without a query');
+  if (body !== undefined && typeof body !== 'string')
+    throw malformed('the "body" of a call must be a string with JSON');
+  const own: { [name: string]: string } = batch.headers.accept?.includes(RICH_JSON)
+    ? { accept: RICH_JSON }
+    : {};
+  for (const [name, value] of Object.entries(headers)) {
+    const lower = name.toLowerCase();
+    if (!CALL_HEADERS.includes(lower) || typeof value !== 'string' || !HEADER.test(value))
+      throw malformed(
+        `a call cannot have this header ${JSON.stringify(name)}; it takes ${CALL_HEADERS.join(', ')}`,
+      );
+    own[lower] = value;
+  }
+  const [, type] = match;
+  const url = type === undefined ? '/kv/*' : '/actors/:type/*';
+  const handler = clientRoutes.get(url)?.[method as Method];
+  if (handler === undefined)
+    throw new HttpError(404, ERROR.notSupported, `this node has no ${method} ${url}`);
+  const params = { type: type?.includes('%') ? decodeType(type) : type };
+  const call = { method, url: path, headers: own, body, params, query: NO_QUERY, raw: batch.raw };
+  return { url, handler, call: call as unknown as FastifyRequest };
+}
+
+function decodeType(type: string): string {
+  try {
+    return decodeURIComponent(type);
+  } catch {
+    throw malformed(`the type ${JSON.stringify(type)} is not percent-encoded UTF-8`);
+  }
+}

@@ -1,0 +1,172 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
+import { read } from '../../../machines/register/versions.ts';
+import { takePage } from '../../actors/actor-service.ts';
+import { HttpError, malformed, notSupported, operationFailed } from '../../actors/model/errors.ts';
+import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
+import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
+import { parseJsonBody, parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
+import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
+import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
+import { QUERIES } from '../http/route-schemas.ts';
+import { addRegisterRoute, type Register } from './register-route.ts';
+
+/** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
+
+const PREFIX = '/kv/';
+
+const NO_CONDITIONS =
+  'nodes accept writes without asking each other. Use Actorum-Context in mode vv, or Raft';
+/** Request headers that only the Raft store supports, each with the error message that the conflict store returns. */
+const REFUSED_HEADERS = [
+  ['If-Match', NO_CONDITIONS],
+  ['If-None-Match', NO_CONDITIONS],
+  ['Idempotency-Key', 'another node would not recognise the repetition. Read the key to learn the outcome'],
+  ['Actorum-Index', 'there is no log. Ask the same node again to read your own writes'],
+].map(([name = '', reason]) => ({
+  header: name.toLowerCase(),
+  text: `the conflict store does not take ${name}: ${reason}`,
+}));
+
+export function addConflictRoutes(routes: RouteContext, node: ConflictNode): void {
+  /** Wraps a handler with the header checks and the `authorize` hook. */
+  const checked =
+    (
+      action: `kv.${'read' | 'write' | 'list'}`,
+      handle: (node: ConflictNode, key: string, request: FastifyRequest, reply: FastifyReply) => unknown,
+    ): Handler =>
+    async (request, reply) => {
+      reply.header('actorum-mode', node.mode);
+      checkHeaders(node, request);
+      const isList = action === 'kv.list';
+      const { prefix = '' } = parseQuery(request, isList ? QUERIES.conflictKeys : []);
+      const key = isList ? prefix : parseKey(request, PREFIX);
+      await routes.bindHook(request)?.({ action, key });
+      return handle(node, key, request, reply);
+    };
+  addClientResource(routes, `${PREFIX}*`, {
+    GET: checked('kv.read', readKey),
+    PUT: checked('kv.write', writeKey),
+    DELETE: checked('kv.write', deleteKey),
+  });
+  addClientResource(routes, '/kv', { GET: checked('kv.list', listKeys) });
+  addRegisterRoute(routes, (key) => whenDurable(node, key, describeRegister(node, key)));
+}
+
+/** Throws an `HttpError` 400 if the request has a header that this store or mode would otherwise silently ignore. */
+function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
+  const { headers, method } = request;
+  const refused = REFUSED_HEADERS.find(({ header }) => headers[header] !== undefined);
+  if (refused !== undefined) throw notSupported(refused.text);
+  if (wantsEvents(request))
+    throw notSupported('the conflict store cannot watch keys: their changes have no order. Read them again');
+  if (headers['actorum-context'] === undefined) return;
+  if (mode === 'lww')
+    throw notSupported('Actorum-Context needs --mode vv; in mode lww the latest timestamp wins');
+  if (method !== 'PUT' && method !== 'DELETE') throw notSupported('only PUT and DELETE take Actorum-Context');
+}
+
+async function readKey(node: ConflictNode, key: string, _request: FastifyRequest, reply: FastifyReply) {
+  if (node.mode === 'vv') {
+    const siblings = await whenDurable(node, key, readSiblings(node, key));
+    if (siblings.values.length === 0) throw keyMissing(key, { context: siblings.context });
+    return siblings;
+  }
+  const entry = await whenDurable(node, key, node.entry(key));
+  if (entry === null || entry.deleted) throw keyMissing(key);
+  return reply.type('application/json').send(JSON.stringify(entry.value));
+}
+
+function writeKey(node: ConflictNode, key: string, request: FastifyRequest) {
+  const value = parseJsonBody(request);
+  const bytes = Buffer.byteLength(request.body as string) + ENVELOPE_BYTES;
+  return change(node, { type: 'kv_write', key, value, context: parseContext(node, key, request) }, bytes);
+}
+
+async function deleteKey(node: ConflictNode, key: string, request: FastifyRequest) {
+  const context = parseContext(node, key, request);
+  const deleted = change(node, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
+  if (node.mode === 'lww') return deleted;
+  const remaining = read(node.versions(key)).length;
+  return { ...(await deleted), remaining };
+}
+
+function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
+  const { limit, after } = parsePage(request);
+  function* all() {
+    for (const key of node.listKeys(prefix, after, limit + 1)) {
+      const entry = node.mode === 'lww' ? node.entry(key) : null;
+      if (entry === null) yield { key, ...readSiblings(node, key) };
+      else yield { key, value: entry.value, ts: entry.ts };
+    }
+  }
+  const { items, hasMore } = takePage(all(), limit, (item) => JSON.stringify(item).length);
+  return whenDurable(node, prefix, { items, next: hasMore ? items.at(-1)?.key : null });
+}
+
+/**
+ * Reads a key's siblings (concurrent values) and its causal context. The context also covers overwritten and deleted
+ * versions, because other nodes may still hold them.
+ */
+function readSiblings(node: ConflictNode, key: string) {
+  const versions = node.versions(key);
+  const values = read(versions).map(({ value }) => value);
+  const seen = versions.map(({ actor, count }) => [actor, count] as const);
+  return { values, conflict: values.length > 1, context: node.encodeContext(key, seen) };
+}
+
+function describeRegister(node: ConflictNode, key: string): Register {
+  if (node.mode === 'lww') {
+    const chart = 'lww-register';
+    const entry = node.entry(key);
+    if (entry === null) return { chart, state: 'absent', versions: [] };
+    if (entry.deleted) return { chart, state: 'deleted', versions: [] };
+    return { chart, state: 'live', versions: [{ value: entry.value, ts: entry.ts }] };
+  }
+  const slots = node.versions(key);
+  const versions = read(slots).map(({ value, vc }) => ({ value, vector: Object.fromEntries(vc) }));
+  const state = slots.length === 0 ? 'absent' : (['deleted', 'settled'][versions.length] ?? 'conflicted');
+  return { chart: 'siblings-register', state, versions, context: readSiblings(node, key).context };
+}
+
+/**
+ * Waits until all earlier writes are on disk, then returns `state` unchanged. Callers pass the result of a read as
+ * `state`, so that a client never sees a value that a crash could lose.
+ */
+async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
+  const outcome = await node.request({ type: 'kv_read', key }, ENVELOPE_BYTES);
+  if (outcome.type === 'error' && outcome.code !== ERROR.keyDoesNotExist) throw failure(outcome);
+  return state;
+}
+
+async function change(node: ConflictNode, op: StoreOperation & { readonly key: string }, bytes: number) {
+  const outcome = await node.request(op, bytes);
+  if (outcome.type === 'stamped') return { ts: outcome.ts };
+  if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
+  const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
+  if (!isRefused || outcome === OVERLOADED || node.failure !== null) throw failure(outcome);
+  // The write was rejected because the key has too many siblings. Do not return 503, because a retry would fail too.
+  throw operationFailed({ code: ERROR.abort, text: outcome.text });
+}
+
+/**
+ * Decodes the `Actorum-Context` header into a version vector, which identifies the versions that this write replaces.
+ * Returns an empty vector if the header is absent.
+ */
+function parseContext(node: ConflictNode, key: string, { headers }: FastifyRequest): VersionVector {
+  const context = headers['actorum-context'];
+  if (context === undefined) return [];
+  const vector = node.decodeContext(key, String(context));
+  if (vector !== null) return vector;
+  throw malformed(
+    `Actorum-Context is ${JSON.stringify(context.slice(0, 60))}, which is not a context of the key ${JSON.stringify(key)} ` +
+      'in this cluster; read the key, and send the "context" of that answer unchanged',
+  );
+}
+
+function keyMissing(key: string, details = {}): HttpError {
+  const text = `the key ${JSON.stringify(key)} does not exist`;
+  return new HttpError(404, ERROR.keyDoesNotExist, text, {}, details);
+}

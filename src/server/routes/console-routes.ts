@@ -1,0 +1,86 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { gunzip } from 'node:zlib';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/operations.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { HttpError } from '../../actors/model/errors.ts';
+import { consolePageFile } from '../../host/package.ts';
+import { modelOf } from '../../runtime/introspection/model.ts';
+import { addResource, type RouteContext } from '../http/route-context.ts';
+
+/** Serves the web console at `/ui/`, and the statecharts that it draws at `/charts`. */
+
+export function addConsoleRoutes(routes: RouteContext): void {
+  const { types } = routes.actors;
+  // The console page is public, because a browser cannot send a bearer token when it navigates. The page contains no
+  // data, and prompts the user for a token.
+  const everybody = { GET: null } as const;
+  // A relative redirect also works when the node is mounted under a path prefix.
+  for (const path of ['/', '/ui'])
+    addResource(routes, path, { GET: (_request, reply) => reply.redirect('ui/') }, everybody);
+  addResource(routes, '/ui/', { GET: sendPage }, everybody);
+  addResource(routes, '/charts', {
+    GET: () => ({
+      items: types.all.map((type) => ({
+        type: type.name,
+        version: type.version || null,
+        hash: serializeChart(type).hash,
+        indexes: [...type.indexes.marks.keys()],
+      })),
+      files: types.files,
+    }),
+  });
+  addResource(routes, '/charts/:type', {
+    GET: ({ params }, reply) => {
+      const { type: name } = params as { readonly type: string };
+      const type = types.get(name);
+      if (type !== undefined) return reply.type('application/json').send(serializeChart(type).text);
+      const text = `there is no actor type ${JSON.stringify(name)}; /charts lists the types`;
+      throw new HttpError(404, ERROR.keyDoesNotExist, text);
+    },
+  });
+}
+
+const charts = new WeakMap<ActorType, { readonly text: string; readonly hash: string }>();
+
+/** Serializes a machine's chart as JSON. It omits the initial context, inputs and `meta`, which may hold secrets. */
+function serializeChart(type: ActorType) {
+  const known = charts.get(type);
+  if (known !== undefined) return known;
+  const model = { ...modelOf(type), definition: null };
+  const text = JSON.stringify(model, (name, value) => (name === 'meta' ? '' : value));
+  const chart = { text, hash: hashContent(text) };
+  charts.set(type, chart);
+  return chart;
+}
+
+let page: { readonly zipped: Buffer; readonly etag: string } | undefined;
+
+async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+  page ??= await readFile(consolePageFile()).then(
+    (zipped) => ({ zipped, etag: `W/"${hashContent(zipped)}"` }),
+    () => {
+      const text = `the console needs ${consolePageFile()}; install actorum as a package, and do not bundle it`;
+      throw new HttpError(404, ERROR.notSupported, text);
+    },
+  );
+  reply.type('text/html; charset=utf-8').headers({
+    'cache-control': 'no-cache',
+    // The rest of the Content Security Policy is in the page's meta tag. Browsers accept
+    // `frame-ancestors` only in a header.
+    'content-security-policy': "frame-ancestors 'none'",
+    'referrer-policy': 'no-referrer',
+    etag: page.etag,
+    vary: 'accept-encoding',
+  });
+  if (headers['if-none-match'] === page.etag) return reply.code(304).send();
+  if (/\bgzip\b/.test(headers['accept-encoding'] ?? ''))
+    return reply.header('content-encoding', 'gzip').send(page.zipped);
+  return reply.send(await promisify(gunzip)(page.zipped));
+}
+
+function hashContent(content: string | Buffer): string {
+  return createHash('sha256').update(content).digest('base64url').slice(0, 16);
+}

@@ -1,0 +1,321 @@
+import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
+import type { Observable } from 'rxjs';
+import type { ActorCount } from '../../actors/actor-service.ts';
+import type { Executor } from '../../actors/executor/executor.ts';
+import type { ActorTypes } from '../../actors/model/actor-types.ts';
+import { splitName } from '../../actors/model/record.ts';
+import type { Backlog } from '../../actors/owner/ports.ts';
+import type { DiskUse } from '../../storage/files/disk-space.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { PeerState } from '../../transport/peer-transport.ts';
+import { addHistogram, type Observe } from './histogram.ts';
+
+/** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */
+const LATENCY_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+const STEP_BUCKETS = [0.0001, 0.00025, ...LATENCY_BUCKETS.slice(0, -3)];
+/** Buckets for longer durations, such as calls to other services, or timers delayed by an outage. */
+const DELAY_BUCKETS = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
+const STATUSES = ['active', 'paused', 'done', 'error'];
+
+export type Metrics = {
+  /** Renders all metrics in the Prometheus text format. */
+  text(): Promise<string>;
+  readonly contentType: string;
+  /** Records an answered request. `route` is the URL pattern, not the URL, to keep label cardinality low. */
+  answered(method: string, route: string, status: number, seconds: number): void;
+};
+
+let processRegistry: Registry | undefined;
+
+/**
+ * All nodes of a process share these metrics. prom-client cannot stop their timer and their observer, and the observer
+ * keeps its registry alive. In a node's own registry, it would keep the whole node in memory after its stop.
+ */
+function getProcessRegistry(): Registry {
+  if (processRegistry !== undefined) return processRegistry;
+  processRegistry = new Registry();
+  collectDefaultMetrics({ register: processRegistry });
+  // Remove these default gauges: promtool rejects them, because the suffix `_total` is reserved for counters. The
+  // gauges without that suffix report the same counts, broken down by type.
+  for (const what of ['handles', 'requests', 'resources'])
+    processRegistry.removeSingleMetric(`nodejs_active_${what}_total`);
+  return processRegistry;
+}
+
+/**
+ * Creates the Prometheus registry, with the process metrics and the HTTP request metrics.
+ * @param addOthers registers the store's own metrics
+ */
+export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
+  const registry = Registry.merge([getProcessRegistry()]);
+  addOthers(registry);
+  const seconds = addHistogram(
+    registry,
+    'actorum_http_request_duration_seconds',
+    'Time from the headers of a request to the end of its answer',
+    LATENCY_BUCKETS,
+  );
+  const routes: {
+    readonly method: string;
+    readonly route: string;
+    readonly observe: Observe;
+    readonly counts: Map<number, number>;
+  }[] = [];
+  new Counter({
+    name: 'actorum_http_requests_total',
+    help: 'Answered requests',
+    labelNames: ['method', 'route', 'status'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { method, route, counts } of routes)
+        for (const [status, count] of counts) this.inc({ method, route, status }, count);
+    },
+  });
+  return {
+    text: () => registry.metrics(),
+    contentType: registry.contentType,
+    answered(method, route, status, duration) {
+      let one = routes.find((known) => known.route === route && known.method === method);
+      if (one === undefined) {
+        one = { method, route, observe: seconds({ method, route }), counts: new Map() };
+        routes.push(one);
+      }
+      one.observe(duration);
+      one.counts.set(status, (one.counts.get(status) ?? 0) + 1);
+    },
+  };
+}
+
+/** Returns helpers that register gauges, counters and latency histograms without labels. */
+export function createMetricHelpers(registry: Registry) {
+  const reading =
+    (Kind: typeof Gauge | typeof Counter) => (name: string, help: string, value: () => number) =>
+      new Kind({
+        name: `actorum_${name}`,
+        help,
+        registers: [registry],
+        collect() {
+          this.reset();
+          this.inc(value());
+        },
+      });
+  return {
+    gauge: reading(Gauge),
+    counter: reading(Counter),
+    /** Registers a latency histogram. `times` emits durations in milliseconds, which are recorded in seconds. */
+    latencies(name: string, help: string, times: Observable<number>): void {
+      const observe = addHistogram(registry, `actorum_${name}`, help, LATENCY_BUCKETS)();
+      times.subscribe((ms) => observe(ms / 1000));
+    },
+  };
+}
+
+/** Registers the Raft store's metrics. `streams` returns the number of open watch streams. */
+export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
+  const { actors, notices, measurements } = node;
+  const { gauge, latencies } = createMetricHelpers(registry);
+  const counts = async (type: string) => actors.counts(type);
+  addActorMetrics(registry, {
+    types: actors.types,
+    executor: node.executor,
+    counts,
+    backlog: () => actors.backlog,
+    notices,
+    measurements,
+  });
+  const status = () => node.status();
+  gauge('raft_is_leader', '1 if this node leads', () => (status().role === 'leader' ? 1 : 0));
+  gauge('raft_has_leader', '1 if this node knows the leader', () => (status().leader === null ? 0 : 1));
+  gauge('raft_term', 'The current term', () => status().term);
+  gauge('raft_last_index', 'The last index of the own log', () => status().lastIndex);
+  gauge('raft_commit_index', 'The last index that a majority has', () => status().commitIndex);
+  gauge('raft_applied_index', 'The last index that is applied', () => status().appliedIndex);
+  gauge('raft_voters', 'Nodes that vote', () => status().membership.voters.length);
+  gauge(
+    'raft_learners',
+    'Nodes that receive the log and do not vote',
+    () => status().membership.learners.length,
+  );
+  gauge('healthy', '0 if the node has failed', () => (status().failure === null ? 1 : 0));
+  gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
+  gauge('watchers', 'Clients that watch changes', streams);
+  gauge(
+    'clock_skew_seconds',
+    "How far the leader's clock is ahead of this node's",
+    () => node.clockSkewMs / 1000,
+  );
+  addHealthMetrics(registry, node);
+  latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
+  addPeerMetrics(
+    registry,
+    () => node.peers(),
+    (peer) => status().match[peer.id] ?? 0,
+  );
+}
+
+/** Registers the metrics for this node's replication lag, catch-up progress and disk space. */
+function addHealthMetrics(registry: Registry, node: ServedNode): void {
+  const { gauge } = createMetricHelpers(registry);
+  const own = () => node.health().members.find(({ id }) => id === node.id);
+  const catchUp = () => own()?.catchUp;
+  gauge('raft_lag_entries', 'Committed entries that this node lacks', () => own()?.lagEntries ?? 0);
+  gauge('raft_catching_up', '1 if this node is more than a second behind', () => (catchUp() ? 1 : 0));
+  gauge('raft_too_slow', '1 if this node receives less than the cluster writes', () =>
+    catchUp()?.isTooSlow ? 1 : 0,
+  );
+  gauge('raft_catch_up_log_bytes', 'Log that this node must still receive', () => catchUp()?.logBytes ?? 0);
+  gauge(
+    'raft_snapshot_received_ratio',
+    'The received share of the items of a snapshot; 0 without one',
+    () => {
+      const snapshot = catchUp()?.snapshot;
+      return snapshot ? snapshot.items / Math.max(1, snapshot.totalItems) : 0;
+    },
+  );
+  addDiskMetrics(registry, () => own()?.disk);
+}
+
+export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | undefined): void {
+  const { gauge } = createMetricHelpers(registry);
+  gauge('disk_total_bytes', 'The size of the file system', () => disk()?.totalBytes ?? 0);
+  gauge('disk_free_bytes', 'Space that this node can still take', () => disk()?.freeBytes ?? 0);
+  gauge('disk_file_bytes', 'The size of the database and the journals', () => disk()?.fileBytes ?? 0);
+  gauge('disk_reusable_bytes', 'Unused space in the database', () => disk()?.reusableBytes ?? 0);
+  gauge(
+    'disk_room_bytes',
+    'How much the data can grow before writes are refused',
+    () => disk()?.roomBytes ?? 0,
+  );
+  gauge('disk_full', '1 if writes are refused because of this disk', () => (disk()?.isFull ? 1 : 0));
+}
+
+/**
+ * Registers the per-peer transport metrics.
+ * @param matchOf returns a peer's Raft match index. Only the Raft store passes it
+ */
+export function addPeerMetrics(
+  registry: Registry,
+  peers: () => readonly PeerState[],
+  matchOf?: (peer: PeerState) => number,
+): void {
+  /** Registers a gauge or a counter with one value for each peer. */
+  const addPerPeer = (
+    Kind: typeof Gauge | typeof Counter,
+    name: string,
+    help: string,
+    value: (peer: PeerState) => number,
+  ) =>
+    new Kind({
+      name: `actorum_peer_${name}`,
+      help,
+      labelNames: ['peer'],
+      registers: [registry],
+      collect() {
+        this.reset();
+        for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
+      },
+    });
+  addPerPeer(Gauge, 'connected', '1 if there is a connection to this node', (peer) =>
+    peer.isConnected ? 1 : 0,
+  );
+  addPerPeer(Gauge, 'queue_bytes', 'Messages that wait to be sent', (peer) => peer.waitingBytes);
+  addPerPeer(Gauge, 'silence_seconds', 'Time since the last message', (peer) => (peer.silentMs ?? 0) / 1000);
+  addPerPeer(Counter, 'messages_sent_total', 'Messages to this node', (peer) => peer.sent);
+  addPerPeer(Counter, 'messages_received_total', 'Messages from this node', (peer) => peer.received);
+  addPerPeer(
+    Counter,
+    'messages_dropped_total',
+    'Messages that did not fit into the queue',
+    (peer) => peer.dropped,
+  );
+  if (matchOf !== undefined)
+    addPerPeer(Gauge, 'match_index', 'The last index that this node has, if this node leads', matchOf);
+}
+
+type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
+  readonly types: ActorTypes;
+  readonly executor: Pick<Executor, 'restarts'>;
+  /** Counts the actors of a type. Resolves with null, or rejects, while the store is unavailable. */
+  counts(type: string): Promise<readonly ActorCount[] | null>;
+  backlog(): Backlog | null;
+};
+
+/**
+ * Registers the actor metrics. Every node reports the number of stored actors. The other metrics, such as step
+ * durations, cover only the actors that run on this node.
+ */
+export function addActorMetrics(
+  registry: Registry,
+  { types, executor, counts, backlog, notices, measurements }: ActorFigures,
+): void {
+  const named = (name: string, help: string, ...labelNames: string[]) => ({
+    name: `actorum_${name}`,
+    help,
+    labelNames,
+    registers: [registry],
+  });
+  const gauge = (options: ReturnType<typeof named>, collect: (self: Gauge) => void | Promise<void>) =>
+    new Gauge({
+      ...options,
+      collect() {
+        this.reset();
+        return collect(this);
+      },
+    });
+  const histogram = (name: string, help: string, buckets: number[]) =>
+    addHistogram(registry, `actorum_${name}`, help, buckets);
+  gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
+    const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
+    for (const [position, type] of types.names.entries()) {
+      const groups = all[position];
+      if (groups == null) continue;
+      for (const status of STATUSES) self.set({ type, status }, 0);
+      for (const { status, count } of groups) self.inc({ type, status }, count);
+    }
+  });
+  gauge(named('invocations', 'Open invocations that run or wait', 'source', 'state'), (self) => {
+    for (const [source, counts] of backlog()?.sources ?? [])
+      for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
+  });
+  gauge(named('outbox_events', 'Events between actors that wait for their receivers'), (self) =>
+    self.set(backlog()?.outbox.waiting ?? 0),
+  );
+  gauge(
+    named('undelivered_events', 'Events between actors that are kept because the code does not know them'),
+    (self) => self.set(backlog()?.outbox.undelivered ?? 0),
+  );
+  const failures = new Counter(
+    named(
+      'actor_failures_total',
+      'Steps that have failed, actors that the code cannot read, and errors that no code has handled',
+    ),
+  );
+  notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
+  createMetricHelpers(registry).counter(
+    'executor_restarts_total',
+    "How often the process that runs the user's code has ended, or was held for too long",
+    () => executor.restarts,
+  );
+  const times = {
+    step: byType(
+      histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS),
+    ),
+    timer: byType(histogram('actor_timer_lag_seconds', 'How late timers fire', DELAY_BUCKETS)),
+  };
+  const attempts = histogram('invocation_duration_seconds', 'Time of an attempt of a promise', DELAY_BUCKETS);
+  const retries = new Counter(
+    named('invocation_retries_total', 'Failed attempts that are repeated', 'source'),
+  );
+  measurements.subscribe((one) => {
+    if (one.kind === 'retry') retries.inc({ source: one.source });
+    else if (one.kind === 'attempt') attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
+    else times[one.kind](splitName(one.actor)[0])(one.ms / 1000);
+  });
+}
+
+function byType(histogram: ReturnType<typeof addHistogram>): (type: string) => Observe {
+  const known = new Map<string, Observe>();
+  return (type) => known.get(type) ?? (known.set(type, histogram({ type })).get(type) as Observe);
+}

@@ -1,0 +1,38 @@
+import type { Json } from '../../../machines/json.ts';
+import { parseKey, parseQuery } from '../http/headers.ts';
+import { addClientResource, type RouteContext } from '../http/route-context.ts';
+
+/** One key, described as the state of a register statechart, for the web console to draw. */
+export type Register = {
+  readonly chart: 'linear-register' | 'lww-register' | 'siblings-register';
+  /** The name of the active state in `chart`. */
+  readonly state: string;
+  /**
+   * The key's current values. Each has the version of the write that stored it: a log index (Raft), a timestamp in
+   * seconds (last write wins), or a version vector.
+   */
+  readonly versions: readonly ({ readonly value: Json } & (
+    | { readonly index: number }
+    | { readonly ts: number }
+    | { readonly vector: { readonly [actor: string]: number } }
+  ))[];
+  /**
+   * In version-vector mode only: the causal context. A client that sends this context with a write replaces all the
+   * values in `versions`.
+   */
+  readonly context?: string;
+};
+
+const PREFIX = '/registers/';
+
+/** Adds `GET /registers/{key}`, which requires the same rights as reading the key. */
+export function addRegisterRoute(routes: RouteContext, describe: (key: string) => Promise<Register>): void {
+  addClientResource(routes, `${PREFIX}*`, {
+    GET: async (request) => {
+      const key = parseKey(request, PREFIX);
+      parseQuery(request, []);
+      await routes.bindHook(request)?.({ action: 'kv.read', key });
+      return describe(key);
+    },
+  });
+}

@@ -1,0 +1,111 @@
+import { connect } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { createRateLimit } from '../../../src/server/http/access.ts';
+import { startServer, type TestServer } from '../test-server.ts';
+
+describe('the HTTP interface under bad input', () => {
+  let server: TestServer;
+  afterEach(() => server.close());
+
+  /** Sends text, and returns everything that the node answers until it closes the connection. */
+  function send(...parts: readonly string[]): Promise<string> {
+    return new Promise((resolve) => {
+      const { hostname, port } = new URL(server.url);
+      let text = '';
+      const socket = connect(Number(port), hostname, () => {
+        for (const part of parts) socket.write(part);
+      });
+      socket.on('data', (chunk) => {
+        text += String(chunk);
+      });
+      // The node may close the connection while this side still sends.
+      socket.on('error', () => {});
+      socket.on('close', () => resolve(text));
+    });
+  }
+
+  const answerIn = (text: string) => {
+    const [head = '', body = ''] = text.split('\r\n\r\n');
+    return { status: Number(head.split(' ')[1]), body: JSON.parse(body) };
+  };
+
+  it('answers text that is not HTTP, and headers that are too long', async () => {
+    server = await startServer();
+    expect(answerIn(await send('garbage\r\n\r\n'))).toMatchObject({ status: 400, body: { applied: false } });
+    expect(answerIn(await send('\u0016\u0003\u0001\u0002\u0000\u0001'.repeat(20)))).toMatchObject({
+      status: 400,
+    });
+    const long = `GET /kv/a HTTP/1.1\r\nHost: a\r\nX: ${'x'.repeat(100_000)}\r\n\r\n`;
+    expect(answerIn(await send(long))).toMatchObject({ status: 431, body: { code: 12, applied: false } });
+  });
+
+  it('refuses a body that is too large, with and without its length', async () => {
+    server = await startServer({ limits: { bodyBytes: 1000 } });
+    const put = (body: string | ReadableStream, more: object = {}) =>
+      fetch(`${server.url}/kv/a`, { method: 'PUT', body, ...more });
+    const known = await put('x'.repeat(5_000_000));
+    expect([known.status, await known.json()]).toEqual([
+      413,
+      { code: 12, text: 'the body is too large; the limit is 1000 bytes', applied: false },
+    ]);
+    const stream = new Blob(['x'.repeat(2000)]).stream();
+    expect((await put(stream, { duplex: 'half' })).status).toBe(413);
+    expect((await put(JSON.stringify('x'.repeat(998)))).status).toBe(200);
+    expect(server.node.requests).toHaveLength(1);
+  });
+
+  it('closes the connections of clients that do not finish a request, or never start one', async () => {
+    server = await startServer({ limits: { headersMs: 100, requestMs: 200 } });
+    const slow = await Promise.all([
+      send('GET /kv/a HTTP/1.1\r\nHost: a\r\n'),
+      send('PUT /kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\n123'),
+      send(''),
+    ]);
+    for (const text of slow.slice(0, 2)) {
+      expect(answerIn(text)).toEqual({
+        status: 408,
+        body: { code: 12, text: 'the request did not arrive in time', applied: false },
+      });
+    }
+    expect(server.node.requests).toEqual([]);
+  });
+
+  it('answers unknown paths and methods with JSON', async () => {
+    server = await startServer();
+    const ask = async (path: string, method = 'GET') => {
+      const response = await fetch(`${server.url}${path}`, { method });
+      return { status: response.status, body: await response.json(), allow: response.headers.get('allow') };
+    };
+    for (const path of ['/nothing', '/kvx', '/KV/a', '/__proto__']) {
+      expect(await ask(path)).toMatchObject({ status: 404, body: { code: 10, applied: false } });
+    }
+    expect(await ask('/kv/a', 'POST')).toMatchObject({ status: 405, allow: 'GET, PUT, DELETE, HEAD' });
+    expect(await ask('/kv/a', 'OPTIONS')).toMatchObject({ status: 405, body: { code: 10, applied: false } });
+    expect(await ask('/kv', 'DELETE')).toMatchObject({ status: 405, allow: 'GET, HEAD' });
+    expect(await ask('/health', 'POST')).toMatchObject({ status: 405 });
+  });
+
+  it('answers 429 while too many requests are open', async () => {
+    server = await startServer({ limits: { openRequests: 1 } });
+    let release = () => {};
+    server.node.stepper = new Promise((resolve) => {
+      release = resolve;
+    });
+    const first = fetch(`${server.url}/kv/a`);
+    while (server.node.requests.length === 0) await new Promise(setImmediate);
+    const response = await fetch(`${server.url}/kv/a`);
+    expect([response.status, await response.json()]).toMatchObject([429, { code: 11, applied: false }]);
+    expect(response.headers.get('retry-after')).toBe('1');
+    release();
+    expect((await first).status).toBe(404);
+    expect((await fetch(`${server.url}/kv/a`)).status).toBe(404);
+  });
+
+  it('limits the requests of each address in each second', () => {
+    let ms = 5000;
+    const isWithinRate = createRateLimit(2, () => ms);
+    expect(['a', 'a', 'b', 'a', 'b'].map(isWithinRate)).toEqual([true, true, true, false, true]);
+    ms += 1000;
+    expect(isWithinRate('a')).toBe(true);
+  });
+});

@@ -1,0 +1,286 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Validator } from '@seriousme/openapi-schema-validator';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { readServeOptions } from '../../../src/cli/serve.ts';
+import { requestJson } from '../../../src/host/request-json.ts';
+import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
+import type { NodeOptions } from '../../../src/server/index.ts';
+import { createAuthority } from '../../support/certificates.ts';
+import { freePorts } from '../../support/served-cluster.ts';
+import { makeFolder, startConflictNode } from '../conflict-nodes.ts';
+
+const PATIENT = { timeout: 30_000, interval: 50 };
+const RAFT = { workload: undefined, mode: undefined } as const;
+
+type Headers = Record<string, string>;
+type Body = { context: string; text: string; [field: string]: unknown };
+
+async function ask({ url }: { url: string }, request: string, value?: unknown, headers: Headers = {}) {
+  const [method = '', path] = request.split(' ');
+  const body = value === undefined ? null : JSON.stringify(value);
+  const response = await fetch(url + path, { method, headers, body });
+  return { status: response.status, body: (await response.json()) as Body };
+}
+
+const withContext = ({ body }: { body: Body }) => ({ 'actorum-context': body.context });
+const readValues = async (node: { url: string }, key: string) =>
+  ((await ask(node, `GET /kv/${key}`)).body.values as unknown[] | undefined)?.toSorted();
+
+/** The options of two nodes of one cluster. */
+async function pair(): Promise<[NodeOptions, NodeOptions]> {
+  const [first, second] = await freePorts(2);
+  const cluster = { n1: `127.0.0.1:${first}`, n2: `127.0.0.1:${second}` };
+  return [
+    { id: 'n1', cluster },
+    { id: 'n2', cluster },
+  ];
+}
+
+function captureLog(): () => string {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  return () => write.mock.calls.map(([text]) => text).join('');
+}
+
+describe('mode vv', () => {
+  it('answers alone, keeps concurrent writes, and takes a context of another node', async () => {
+    const [first, second] = await pair();
+    const dataDir = join(makeFolder(), 'n1');
+    let n1 = await startConflictNode({ ...first, dataDir });
+    expect((await ask(n1, 'GET /ready')).status).toBe(200);
+    expect((await ask(n1, 'GET /members')).body).toMatchObject({ nodes: ['n1', 'n2'], unreachable: ['n2'] });
+    const a = await ask(n1, 'PUT /kv/k', 'a');
+    expect(a).toEqual({ status: 200, body: { context: expect.any(String) } });
+    await ask(n1, 'PUT /kv/k', 'b');
+    await n1.stop();
+
+    // n2 has not seen the write that this context names.
+    const n2 = await startConflictNode(second);
+    const long = 'c'.repeat(900_000);
+    await ask(n2, 'PUT /kv/k', long, withContext(a));
+    n1 = await startConflictNode({ ...first, dataDir });
+    for (const node of [n1, n2]) {
+      // Poll only the lengths. The message of each failed comparison would hold the long value, and stall both nodes.
+      const readLengths = async () => (await readValues(node, 'k'))?.map((value) => String(value).length);
+      await expect.poll(readLengths, { ...PATIENT, interval: 200 }).toEqual([1, long.length]);
+      expect(await readValues(node, 'k')).toEqual(['b', long]);
+    }
+    const both = await ask(n1, 'GET /kv/k');
+    expect(both.body.conflict).toBe(true);
+    await ask(n2, 'PUT /kv/k', 'd', withContext(both));
+    await expect
+      .poll(async () => (await ask(n1, 'GET /kv/k')).body, PATIENT)
+      .toEqual({ values: ['d'], conflict: false, context: expect.any(String) });
+    const metrics = await (await fetch(`${n1.url}/metrics`)).text();
+    expect(metrics).toMatch(/^actorum_conflict_store_keys 1$.*^actorum_peer_connected\{peer="n2"\} 1$/ms);
+  });
+
+  it('deletes only what the context has seen, and lets a client write on', async () => {
+    const node = await startConflictNode();
+    const state = async () => (await ask(node, 'GET /registers/k')).body.state;
+    expect(await state()).toBe('absent');
+    const a = await ask(node, 'PUT /kv/k', 'a');
+    const b = await ask(node, 'PUT /kv/k', 'b');
+    expect(await state()).toBe('conflicted');
+    expect((await ask(node, 'DELETE /kv/k')).body.remaining).toBe(2);
+    expect((await ask(node, 'DELETE /kv/k', undefined, withContext(a))).body.remaining).toBe(1);
+    expect(await state()).toBe('settled');
+    await ask(node, 'DELETE /kv/k', undefined, withContext(b));
+    expect(await state()).toBe('deleted');
+    const missing = await ask(node, 'GET /kv/k');
+    expect(missing).toMatchObject({ status: 404, body: { code: 20, applied: false } });
+    await ask(node, 'PUT /kv/k', null, withContext(missing));
+    expect(await readValues(node, 'k')).toEqual([null]);
+  });
+
+  it('refuses a bad context, and changes nothing', async () => {
+    const [node, stranger] = await Promise.all([startConflictNode(), startConflictNode()]);
+    const { context } = (await ask(node, 'PUT /kv/k', 'a')).body;
+    const huge = Buffer.from('[["application",9007199254740990]]').toString('base64url');
+    const bad = [
+      '',
+      'nonsense',
+      '{"application":1}',
+      context.replace(/^[^.]*/, huge),
+      // Both have the same vector as the write of "a".
+      (await ask(node, 'PUT /kv/other', 'x')).body.context,
+      (await ask(stranger, 'PUT /kv/k', 'x')).body.context,
+    ];
+    const before = await ask(node, 'GET /registers/k');
+    for (const text of bad) {
+      for (const method of ['PUT', 'DELETE']) {
+        const answer = await ask(node, `${method} /kv/k`, 'b', { 'actorum-context': text });
+        expect(answer, text).toMatchObject({ status: 400, body: { code: 12, applied: false } });
+      }
+    }
+    expect(await ask(node, 'GET /registers/k')).toEqual(before);
+  });
+
+  it('refuses one sibling too many for good, and resolves them all in one write', async () => {
+    const node = await startConflictNode((await pair())[0]);
+    const calls = Array.from({ length: MAX_SIBLINGS }, () => ({ method: 'PUT', path: '/kv/k', body: '1' }));
+    await ask(node, 'POST /batch', calls);
+    expect(await ask(node, 'PUT /kv/k', 2)).toMatchObject({ status: 409, body: { applied: false } });
+    const headers = withContext(await ask(node, 'GET /kv/k'));
+    await ask(node, 'POST /batch', [{ method: 'PUT', path: '/kv/k', body: '3', headers }]);
+    expect(await readValues(node, 'k')).toEqual([3]);
+  });
+});
+
+describe('mode lww', () => {
+  it('is the default, stamps writes with the skewed clock, and refuses a context', async () => {
+    const node = await startConflictNode({ mode: undefined, clockOffsetMs: -86_400_000 });
+    const before = Date.now();
+    const { ts } = (await ask(node, 'PUT /kv/k', { a: 1 })).body;
+    expect(ts).toBeGreaterThan(before / 1000 - 86_401);
+    expect(ts).toBeLessThan(Date.now() / 1000 - 86_399);
+    expect((await ask(node, 'PUT /kv/k', 2, { 'actorum-context': 'x' })).body.text).toContain('--mode vv');
+    expect(await ask(node, 'GET /kv/k')).toEqual({ status: 200, body: { a: 1 } });
+    expect((await ask(node, 'DELETE /kv/k')).status).toBe(200);
+    expect((await ask(node, 'GET /kv/k')).status).toBe(404);
+    expect((await ask(node, 'GET /registers/k')).body).toMatchObject({
+      chart: 'lww-register',
+      state: 'deleted',
+    });
+  });
+});
+
+describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
+  it('lists pages of keys by their UTF-8 bytes, without deleted ones', async () => {
+    const node = await startConflictNode({ mode });
+    const keys = [...Array.from({ length: 30 }, (_, i) => `p/${i + 10}`), 'p/\uffff', 'p/😀'];
+    const paths = ['a', 'p/0', 'q', ...keys].map((key) => `/kv/${encodeURIComponent(key)}`);
+    const [, deleted] = await Promise.all(paths.map((path) => ask(node, `PUT ${path}`, 1)));
+    await ask(node, 'DELETE /kv/p/0', undefined, deleted && mode === 'vv' ? withContext(deleted) : {});
+    const listed: string[] = [];
+    for (let after: unknown = ''; after !== null; ) {
+      const { body } = await ask(node, `GET /kv?prefix=p/&limit=3&after=${encodeURIComponent(`${after}`)}`);
+      listed.push(...(body.items as { key: string }[]).map(({ key }) => key));
+      after = body.next;
+    }
+    expect(listed).toEqual(keys);
+  });
+
+  it('refuses what belongs to the Raft store, and says why', async () => {
+    const node = await startConflictNode({ mode });
+    const refused: [string, Headers?][] = [
+      ['PUT /kv/k', { 'if-match': '"1"' }],
+      ['PUT /kv/k', { 'if-none-match': '*' }],
+      ['PUT /kv/k', { 'idempotency-key': 'once' }],
+      ['DELETE /kv/k', { 'if-match': '"1"' }],
+      ['GET /kv/k', { 'actorum-index': '0' }],
+      ['GET /kv/k', { accept: 'text/event-stream' }],
+      ['GET /kv', { accept: 'text/event-stream' }],
+      ['POST /actors/order/o-1'],
+      ['POST /members'],
+      ['POST /leader'],
+      ['GET /peers'],
+      ['GET /backup'],
+      ['POST /restore'],
+    ];
+    for (const [request, headers] of refused) {
+      const answer = await ask(node, request, request.startsWith('GET') ? undefined : {}, headers);
+      const body = { code: 10, applied: false, text: expect.stringContaining('conflict store') };
+      expect(answer, request).toEqual({ status: 400, body });
+    }
+    await expect(node.send('order', 'o-1', { type: 'PAY' })).rejects.toThrow('runs no actors');
+    expect((await ask(node, 'GET /kv')).body).toEqual({ items: [], next: null });
+  });
+
+  it('describes its own routes in OpenAPI', async () => {
+    const { body } = await ask(await startConflictNode({ mode }), 'GET /openapi.json');
+    expect(await new Validator().validate(body)).toEqual({ valid: true });
+    const paths = JSON.stringify(body.paths);
+    expect(paths).not.toMatch(/If-Match|\/actors|\/backup|changeMembers/);
+    expect(paths.includes('Actorum-Context')).toBe(mode === 'vv');
+  });
+});
+
+it('checks tokens, and asks the hook about each key', async () => {
+  const tokenFile = join(makeFolder(), 'tokens');
+  writeFileSync(tokenFile, 'reader-0123456789abcdef read\n', { mode: 0o600 });
+  const node = await startConflictNode({ tokenFile, authorize: ({ key }) => key === 'open' });
+  const reader = { authorization: 'Bearer reader-0123456789abcdef' };
+  expect((await ask(node, 'PUT /kv/open', 1, reader)).status).toBe(403);
+  expect((await ask(node, 'PUT /kv/open', 1)).status).toBe(200);
+  expect((await ask(node, 'PUT /kv/secret', 1)).status).toBe(403);
+  for (const request of ['GET /kv/secret', 'DELETE /kv/secret', 'GET /kv?prefix=s', 'GET /registers/secret'])
+    expect((await ask(node, request)).status, request).toBe(403);
+  expect((await ask(node, 'GET /trace')).status).toBe(401);
+});
+
+it.skipIf(spawnSync('openssl', ['version']).status !== 0)('serves and replicates over TLS', async () => {
+  const [folder, issue] = [makeFolder(), createAuthority()];
+  const { ca, ...own } = issue('node');
+  const tls = { cert: join(folder, 'cert'), key: join(folder, 'key'), ca: join(folder, 'ca') };
+  for (const [name, pem] of Object.entries({ ...own, ca })) writeFileSync(join(folder, name), pem);
+  const [first, second] = await pair();
+  const n1 = await startConflictNode({ ...first, tls });
+  const n2 = await startConflictNode({ ...second, tls });
+  expect(n1.url).toMatch(/^https:/);
+  await requestJson(`${n1.url}/kv/k`, { ca, method: 'PUT', body: 'a' });
+  await expect
+    .poll(() => requestJson(`${n2.url}/kv/k`, { ca }), PATIENT)
+    .toMatchObject({ body: { values: ['a'] } });
+});
+
+describe('another kind of cluster', () => {
+  it.each([
+    ['--workload lww-kv --actors order.ts', '--actors and --workload lww-kv exclude each other'],
+    [
+      '--workload lww-kv --store postgres://localhost/shop',
+      '--store and --workload lww-kv exclude each other',
+    ],
+    ['--workload lww-kv --join http://127.0.0.1:7070', '--join and --workload lww-kv exclude each other'],
+    ['--workload lww-kv --heartbeat-ms 5', '--heartbeat-ms and --workload lww-kv exclude each other'],
+    ['--mode vv', '--mode is for the conflict store'],
+    ['--clock-offset-ms -500', '--clock-offset-ms is for the conflict store'],
+  ])('has other options: %s', (args, text) => {
+    expect(() => readServeOptions(args.split(' '), {})).toThrow(text);
+  });
+
+  it.each([
+    [{}, RAFT, 'holds a conflict store (lww-kv), and this node needs a log'],
+    [RAFT, {}, 'holds a log (lin-kv, ryw-kv), and this node needs a conflict store'],
+  ])('cannot use the directory, and leaves it untouched (%#)', async (own, other, text) => {
+    const dataDir = join(makeFolder(), 'data');
+    const node = await startConflictNode({ ...own, dataDir });
+    await ask(node, 'PUT /kv/k', 'kept');
+    await node.stop();
+    const readFiles = () =>
+      ['data.mdb', 'journal.0', 'journal.1'].map((name) => readFileSync(join(dataDir, name)));
+    const before = readFiles();
+    await expect(startConflictNode({ ...other, dataDir })).rejects.toThrow(text);
+    expect(readFiles().every((file, i) => file.equals(before[i] as Buffer))).toBe(true);
+    const again = await startConflictNode({ ...own, dataDir });
+    expect(JSON.stringify((await ask(again, 'GET /kv/k')).body)).toContain('kept');
+  });
+
+  it('cannot grow out of a single node', async () => {
+    const dataDir = join(makeFolder(), 'data');
+    await (await startConflictNode({ dataDir })).stop();
+    await expect(startConflictNode({ ...(await pair())[0], dataDir })).rejects.toThrow('cluster n1, n2');
+    await startConflictNode({ dataDir });
+  });
+
+  it('is refused as a peer, and the log names both', async () => {
+    const log = captureLog();
+    const [first, second] = await pair();
+    const n1 = await startConflictNode({ ...first, logLevel: 'warn' });
+    await ask(n1, 'PUT /kv/k', 1);
+    await startConflictNode({ ...second, mode: 'lww' });
+    await expect.poll(log, PATIENT).toMatch(/n2 belongs to .*mode lww on n1, n2\), and n1 to .*mode vv/);
+    await expect(startConflictNode({ ...RAFT, id: 'n3', join: n1.url })).rejects.toThrow('are fixed');
+  });
+
+  it('refuses a context, if it is Raft', async () => {
+    const node = await startConflictNode(RAFT);
+    expect((await ask(node, 'PUT /kv/k', 1, { 'actorum-context': 'x' })).status).toBe(400);
+    expect((await ask(node, 'GET /registers/k')).body).toMatchObject({
+      chart: 'linear-register',
+      state: 'absent',
+    });
+  });
+});
