@@ -1292,7 +1292,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/actors/owner/owner.ts',
     search: 'this.#unsent = [];',
     replace:
-      'this.#unsent = []; for (const { done: { job, result } } of pending) if (result.refusal) job.request?.reply(result.refusal, 0);',
+      'this.#unsent = []; for (const { done: { job, result } } of pending) if (result.error) job.request?.reply(result.error, 0);',
     ...DEPLOYS,
   },
   {
@@ -1315,7 +1315,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'an invocation starts before its commit',
     file: 'src/actors/owner/owner.ts',
     search: 'actor.writes += 1;',
-    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, result, null);',
+    replace: 'actor.writes += 1; this.#invocations.follow(actor.name, row, result, null);',
     test: 'test/actors/owner/owner.test.ts',
     title: 'shows nothing before the commit',
   },
@@ -1589,7 +1589,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'executor: a step runs with an event that an earlier executor has held',
     file: 'src/actors/owner/turns.ts',
-    search: 'if (cause !== job.cause && job.fault === null) return { cause, result: {} };',
+    search: 'if (cause !== job.cause && job.fault === null) return { cause, result: UNCHANGED };',
     replace: '',
     test: 'test/actors/executor/executor.test.ts',
     title: 'its own result',

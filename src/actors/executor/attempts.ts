@@ -8,7 +8,8 @@ import * as xstate from '../model/xstate-internals.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
 import { LiveActor, type StepContext } from '../step/live-actor.ts';
 import { load } from '../step/persistence.ts';
-import { formatName, type StepResult } from '../step/step.ts';
+import type { InvocationUpdate } from '../step/result.ts';
+import { formatName } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerHost } from './ports.ts';
 import type { AttemptOrder, Report } from './protocol.ts';
@@ -62,11 +63,12 @@ export class Attempts {
    * get the events sent to them.
    * @param keys the keys of the invocations that are still unfinished after the step
    */
-  follow(name: string, keys: readonly string[], { live, forCallbacks = [] }: StepResult): void {
+  follow(name: string, keys: readonly string[], update: InvocationUpdate | undefined): void {
+    const { live = null, forCallbacks = [] } = update ?? {};
     const actor = this.#getActor(name);
     const onError = (error: unknown) =>
       this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
-    if (live !== undefined) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
+    if (live !== null) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
     for (const [key, event] of forCallbacks) {
       const attempt = actor.running.get(key);
       if (attempt !== undefined) this.#forward(attempt, event);

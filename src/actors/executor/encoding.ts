@@ -1,5 +1,6 @@
 import type { TextDelta } from '../../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow, encodeRow } from '../../../machines/durable/encoding.ts';
+import type { Stepped } from '../step/result.ts';
 import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
 
 /**
@@ -21,14 +22,18 @@ type EncodedTurn = readonly [
   row: EncodedRow | null,
   steps: readonly EncodedOrder[],
 ];
-type EncodedStepReport = readonly [
+/** Reports of other kinds than `stepped` are rare, and are sent as they are. */
+type EncodedStepReport = StepReport | EncodedStepped;
+type EncodedStepped = readonly [
   timeMs: number,
   durationMs: number,
-  row: EncodedRow | null | undefined,
+  row: EncodedRow,
   delta: readonly [view: TextDelta | null, details: TextDelta | null] | undefined,
-  emitted: string | undefined,
+  emitted: string,
+  sent: Stepped['sent'],
+  isIgnored: boolean,
   history: readonly [cause: string, limit: number] | undefined,
-  rare: Partial<StepReport>,
+  rare: object,
 ];
 
 export type EncodedCommand =
@@ -80,31 +85,34 @@ function decodeOrder([id, cause, token, fault, startByMs]: EncodedOrder): StepOr
 }
 
 function encodeStepReport(report: StepReport): EncodedStepReport {
-  const { timeMs, durationMs, row, delta, emitted, history, ...rare } = report;
+  if (report.kind !== 'stepped') return report;
+  const { kind: _, timeMs, durationMs, row, delta, emitted, sent, isIgnored, history, ...rare } = report;
   return [
     timeMs,
     durationMs,
-    row && encodeRow(row),
+    encodeRow(row),
     delta && [delta.view, delta.details],
     emitted,
+    sent,
+    isIgnored,
     history && [history.cause, history.limit],
     rare,
   ];
 }
 
-function decodeStepReport([
-  timeMs,
-  durationMs,
-  row,
-  delta,
-  emitted,
-  history,
-  rare,
-]: EncodedStepReport): StepReport {
-  const report: StepReport = { timeMs, durationMs };
-  if (row !== undefined) report.row = row && decodeRow(row);
+function decodeStepReport(encoded: EncodedStepReport): StepReport {
+  if ('kind' in encoded) return encoded;
+  const [timeMs, durationMs, row, delta, emitted, sent, isIgnored, history, rare] = encoded;
+  const report: StepReport = {
+    kind: 'stepped',
+    row: decodeRow(row),
+    emitted,
+    sent,
+    isIgnored,
+    timeMs,
+    durationMs,
+  };
   if (delta !== undefined) report.delta = { view: delta[0], details: delta[1] };
-  if (emitted !== undefined) report.emitted = emitted;
   if (history !== undefined) report.history = { cause: history[0], limit: history[1] };
   return Object.assign(report, rare);
 }

@@ -3,7 +3,8 @@ import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import type { Address } from '../step/live-actor.ts';
-import type { Cause, Fault, StepResult, Suspension } from '../step/step.ts';
+import type { StepResult } from '../step/result.ts';
+import type { Cause, Fault, Suspension } from '../step/step.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data
@@ -51,7 +52,7 @@ export type Turn = {
  * The result of a step, in the serializable form that the executor sends to the node. `event` is complete only if the
  * node has set `showsEvents`. Otherwise only a rejected step reports its event, and only the type.
  */
-export type StepReport = Omit<StepResult, 'live' | 'forCallbacks'> & {
+export type StepReport = StepResult & {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly timeMs: number;
   readonly durationMs: number;

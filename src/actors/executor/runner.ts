@@ -6,7 +6,8 @@ import { listInvocations } from '../model/record.ts';
 import { describeError, plainText } from '../model/values.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { createIdleContext, type StepContext } from '../step/live-actor.ts';
-import { type Cause, type Fault, formatName, type StepResult, show, step } from '../step/step.ts';
+import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
+import { type Cause, type Fault, formatName, show, step } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { Attempts } from './attempts.ts';
 import type { RunnerHost } from './ports.ts';
@@ -37,7 +38,7 @@ export class Runner {
   /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
   readonly #actionFloods = new Map<string, number>();
   /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
-  readonly #retained = new TransientMap<number, StepResult>();
+  readonly #retained = new TransientMap<number, InvocationUpdate>();
   #tasks: { readonly actor: string; run(): void }[] = [];
   #reports: Report[] = [];
   /** Notices wait apart from the other reports, so that a flood of them delays no step. */
@@ -94,7 +95,7 @@ export class Runner {
   }
 
   #follow({ name, keys, step: id }: Extract<Command, { type: 'follow' }>): void {
-    this.#attempts.follow(name, keys, (id === null ? undefined : this.#retained.get(id)) ?? {});
+    this.#attempts.follow(name, keys, id === null ? undefined : this.#retained.get(id));
     if (id !== null) this.#retained.delete(id);
   }
 
@@ -114,8 +115,9 @@ export class Runner {
         repeat = (fault) => done.push(run(fault));
         const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
         done.push(report);
-        if (report.row !== undefined) row = report.row;
-        if (report.isHeld || nowMs() > turnMs + TURN_MS) return;
+        const { row: after = before } = writesOf(report);
+        row = after;
+        if ((order.cause.type === 'message' && holdsMessage(report)) || nowMs() > turnMs + TURN_MS) return;
       }
     };
     const fault = sandbox.limit(() => {
@@ -139,8 +141,8 @@ export class Runner {
     const context = this.#createContext(epoch, order.token);
     const cause = this.#resolveCause(order.cause);
     // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
-    if (cause.type === 'timer' && context.nowMs < (row?.dueMs ?? 0)) {
-      const report: StepReport = { row, timeMs: context.nowMs, durationMs: 0 };
+    if (cause.type === 'timer' && row?.dueMs != null && context.nowMs < row.dueMs) {
+      const report: StepReport = { kind: 'updated', row, timeMs: context.nowMs, durationMs: 0 };
       if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, {});
       return report;
     }
@@ -154,19 +156,19 @@ export class Runner {
         order.fault,
       );
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
-    const { event, live, forCallbacks = [], ...plain } = result;
+    const { event, forInvocations, ...plain } = result;
     const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
-    if (row !== null && result.row != null) report.delta = diffRows(row, result.row);
-    if (result.emitted !== undefined)
-      report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
+    const { row: written } = writesOf(result);
+    if (row !== null && written != null) report.delta = diffRows(row, written);
+    report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
-    else if (result.refusal !== undefined && event !== undefined) report.event = { type: String(event.type) };
-    const after = result.row === undefined ? row : result.row;
+    else if (result.kind === 'refused' && event !== undefined) report.event = { type: String(event.type) };
+    const after = written === undefined ? row : written;
     // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
     if (after?.needsRecovery && cause.type !== 'index') report.sources = this.#findSources(name, after);
-    if (live !== undefined || forCallbacks.length > 0) {
-      this.#retained.set(order.id, result);
+    if (forInvocations !== undefined) {
+      this.#retained.set(order.id, forInvocations);
       report.isRetained = true;
     }
     return report;

@@ -2,7 +2,8 @@ import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../machine
 import type { Notice } from '../../protocol/notice.ts';
 import { counted } from '../../util/format.ts';
 import type { JobCause } from '../executor/protocol.ts';
-import { type Edit, formatName, type StepResult } from '../step/step.ts';
+import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';
+import { type Edit, formatName } from '../step/step.ts';
 import type { ActorStore } from './store.ts';
 
 /** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
@@ -128,10 +129,11 @@ export class Outbox {
    * @returns the changes to the actor's stored messages that the commit must include, or null if there are none
    */
   settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
-    const isDeletion = cause.type === 'remove' && result.refusal === undefined;
+    const isDeletion = cause.type === 'remove';
     let mailbox = this.#mailboxes.get(name);
     if (cause.type === 'message') return this.#settleMessage(mailbox as Mailbox, cause.message, result);
-    if (result.isDiscarding || (isDeletion && mailbox !== undefined)) {
+    if (result.kind === 'refused') return null;
+    if (cause.type === 'discard' || (isDeletion && mailbox !== undefined)) {
       mailbox ??= createMailbox(name);
       this.#mailboxes.set(name, mailbox);
       // If the deleted actor was blocked, drop its waiting messages too. They would recreate it and block it again.
@@ -142,7 +144,7 @@ export class Outbox {
       if (mailbox.window !== null) mailbox.window.isHolding = true;
       return { discarded };
     }
-    if (result.emitted !== undefined) this.resume(name);
+    if (writesOf(result).emitted !== undefined) this.resume(name);
     return null;
   }
 
@@ -179,14 +181,14 @@ export class Outbox {
   }
 
   #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
-    if (result.isHeld) {
+    if (holdsMessage(result)) {
       const window = mailbox.window as Window;
       mailbox.isBlocked ||= !window.isHolding;
       window.isHolding = true;
       return null;
     }
-    if (result.unknown === undefined) return { taken: [message.id] };
-    this.#log(mailbox, message, result.unknown);
+    if (result.kind !== 'deadLetter') return { taken: [message.id] };
+    this.#log(mailbox, message, result.reason);
     if (!message.isUndelivered) return { kept: [message.id] };
     mailbox.tried = message.id;
     return null;

@@ -21,7 +21,8 @@ import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';
 import { buildHistoryStep } from '../step/history.ts';
-import { type Edit, formatName, type StepResult } from '../step/step.ts';
+import { type StepResult, writesOf } from '../step/result.ts';
+import { type Edit, formatName } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { StepAttempts } from './attempts.ts';
 import { ExpirySweeper } from './expiry.ts';
@@ -362,12 +363,13 @@ export class Owner {
         actor: actor.name,
         ms: Math.max(0, result.timeMs - (before?.dueMs as number)),
       });
-    if (result.row !== undefined) {
-      actor.row = result.row;
+    const { row, emitted } = writesOf(result);
+    if (row !== undefined) {
+      actor.row = row;
       actor.writes += 1;
     }
-    if (result.row === null || result.emitted !== undefined) {
-      actor.index = result.row === null ? 0 : null;
+    if (row === null || emitted !== undefined) {
+      actor.index = row === null ? 0 : null;
       actor.latest = result;
     }
     if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
@@ -388,9 +390,8 @@ export class Owner {
   #describeResult({ name, row = null }: LoadedActor, cause: JobCause | Edit, result: StepResult): StepReport {
     const { types, wallMs } = this.#host;
     const report: StepReport = { ...result, timeMs: wallMs(), durationMs: 0 };
-    if (row !== null && result.row != null) report.delta = diffRows(row, result.row);
-    if (result.emitted !== undefined)
-      report.history = buildHistoryStep(types, name, cause as Edit, row, result, report.timeMs);
+    if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
+    report.history = buildHistoryStep(types, name, cause as Edit, row, result, report.timeMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause as Edit, row, result);
     return report;
   }
@@ -412,7 +413,8 @@ export class Owner {
    */
   #buildChange({ job: { actor, request }, cause, result }: CompletedJob): ActorChange | null {
     const { name } = actor;
-    const { row, delta, emitted, sent = [], history, recordedCause, timeMs } = result;
+    const { row, emitted, sent = [] } = writesOf(result);
+    const { delta, history, recordedCause, timeMs } = result;
     const change: { -readonly [Field in keyof ActorChange]: ActorChange[Field] } = {
       name,
       timeMs,
@@ -443,10 +445,9 @@ export class Owner {
     cause: JobCause | Edit,
     result: StepResult,
   ): ActorChange['request'] {
-    const { refusal } = result;
+    const refusal = result.kind === 'refused' ? result.error : undefined;
     if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
-    if (cause.type === 'message' && (result.row === undefined || result.isHeld || result.isIgnored))
-      return undefined;
+    if (cause.type === 'message' && (result.kind !== 'stepped' || result.isIgnored)) return undefined;
     const outcome = outcomeWithoutStep(cause, result);
     const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     if (plain === undefined) return record;
@@ -483,15 +484,15 @@ export class Owner {
 
   /** Marks a job as finished, and logs its error if it failed. */
   #finish({ job, cause, before, result }: CompletedJob, change?: ActorChange): void {
-    const { failure, row } = result;
-    if (cause.type === 'recover' && failure === undefined && row === undefined)
+    const { failure, kind } = result;
+    if (cause.type === 'recover' && failure === undefined && kind === 'unchanged')
       this.#invocations.follow(job.actor.name, before, result, null);
     // A `replace` request with an invalid state is an operator's mistake. The error response already tells the
     // operator, so do not log it as an actor failure.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
       const frames = innerFrames(failure.stack, 3);
-      const text = `${failure.text}${row === undefined ? '' : '; it is suspended'}`;
+      const text = `${failure.text}${kind === 'suspended' ? '; it is suspended' : ''}`;
       this.#host.notify({
         kind: 'failed actor',
         actor: job.actor.name,
@@ -522,8 +523,9 @@ export class Owner {
 }
 
 /** Returns the response for a rejection, a deletion or an internal update. Undefined if the response is a snapshot. */
-function outcomeWithoutStep(cause: JobCause | Edit, { refusal, row }: StepResult): Outcome | undefined {
+function outcomeWithoutStep(cause: JobCause | Edit, result: StepResult): Outcome | undefined {
   if (cause.type === 'attempt' || cause.type === 'suspend') return { type: 'write_ok' };
-  const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && row === undefined);
-  return refusal ?? (isDeletion ? { type: 'delete_ok' } : undefined);
+  if (result.kind === 'refused') return result.error;
+  const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && result.kind === 'unchanged');
+  return isDeletion ? { type: 'delete_ok' } : undefined;
 }

@@ -3,12 +3,11 @@ import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';
+import type { Refusal } from '../step/result.ts';
 import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from '../step/step.ts';
 import type { OwnerHost } from './ports.ts';
 
 /** This file builds the responses to actor reads from committed rows. */
-
-export type Refusal = Extract<Outcome, { type: 'error' }>;
 
 export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
 
@@ -44,14 +43,14 @@ export function refuseDuringDeploy(
   cause: JobCause | Edit,
   result: StepReport,
 ): StepReport {
-  const { refusal, failure, event } = result;
-  if (refusal === undefined) return result;
+  const { failure, event } = result;
+  if (result.kind !== 'refused') return result;
   const [type] = splitName(name);
   if (!host.hasOtherCode?.(type)) return result;
-  if (failure?.isUnreadable) return { ...result, refusal: buildDeployError(failure.text) };
+  if (failure?.isUnreadable) return { ...result, error: buildDeployError(failure.text) };
   const machine = host.types.get(type)?.machine;
   if (cause.type !== 'send' || !event || !machine || knowsEvent(machine, event.type)) return result;
-  return { ...result, refusal: buildUnknownEventError(type, event.type) };
+  return { ...result, error: buildUnknownEventError(type, event.type) };
 }
 
 /**

@@ -10,7 +10,8 @@ import {
 } from '../executor/protocol.ts';
 import { parseDetails, restingStateOf } from '../model/record.ts';
 import { createIdleContext } from '../step/live-actor.ts';
-import { applyEdit, type Edit, formatName, isInspection, type StepResult, step } from '../step/step.ts';
+import { HELD, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
+import { applyEdit, type Edit, formatName, isInspection, step } from '../step/step.ts';
 import type { StepAttempts } from './attempts.ts';
 import { BackPressure } from './back-pressure.ts';
 import type { Outbox } from './outbox.ts';
@@ -92,7 +93,7 @@ export class Turns {
 
   /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
   runEdit(job: Job): void {
-    const { cause, result = {} } = this.#decide(job);
+    const { cause, result = UNCHANGED } = this.#decide(job);
     this.#host.complete(job, cause, result);
   }
 
@@ -131,7 +132,9 @@ export class Turns {
     for (const { actor } of batch) actor.running = 0;
     queue.returnTurns(batch.map(({ actor }) => actor));
     for (const actor of queue.waiting)
-      this.#removeJobs(actor, (job) => (job.cause.type === 'invocation' && job !== guilty ? {} : null));
+      this.#removeJobs(actor, (job) =>
+        job.cause.type === 'invocation' && job !== guilty ? UNCHANGED : null,
+      );
     return guilty !== undefined || wasAbandoned;
   }
 
@@ -155,20 +158,18 @@ export class Turns {
     actor.queue.shift();
     if (job.cause.type === 'message') {
       // Return the message to the store. Keeping it would use up memory budget that the full mailbox needs to drain.
-      complete(job, job.cause, { isHeld: true });
+      complete(job, job.cause, HELD);
       this.#backPressure.holdMessage(actor.name, receiver);
     } else {
       const text = `too many events wait for ${formatName(receiver)}; repeat the request later`;
-      complete(job, job.cause, {
-        refusal: { type: 'error', code: ERROR.temporarilyUnavailable, text, isBusy: true },
-      });
+      complete(job, job.cause, refuse(ERROR.temporarilyUnavailable, text, { isBusy: true }));
     }
     queue.schedule(actor);
   }
 
   /** Returns a receiver of the step's events whose mailbox is full. The actor itself is exempt, to avoid a deadlock. */
-  #findFull({ name }: LoadedActor, { sent }: StepReport): string | undefined {
-    return sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
+  #findFull({ name }: LoadedActor, report: StepReport): string | undefined {
+    return writesOf(report).sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
   }
 
   /** Completes an actor's jobs with their results, up to the first that sent to a full mailbox. Returns the count. */
@@ -267,22 +268,24 @@ export class Turns {
     const { name, row = null, index } = actor;
     const cause = this.#getCause(job);
     // The job's event was lost in an executor crash while the actor was loading. Skip the job: the invocation restarts.
-    if (cause !== job.cause && job.fault === null) return { cause, result: {} };
-    if (request !== undefined && request.storedResult !== null) return { cause, result: {} };
+    if (cause !== job.cause && job.fault === null) return { cause, result: UNCHANGED };
+    if (request !== undefined && request.storedResult !== null) return { cause, result: UNCHANGED };
     if (request?.ifIndex !== undefined && request.ifIndex !== index) {
       const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
-      return { cause, result: { refusal: { type: 'error', code: ERROR.preconditionFailed, text } } };
+      return { cause, result: refuse(ERROR.preconditionFailed, text) };
     }
     if (isExpired(job, wallMs())) return { cause, result: this.#refuseLate(job) };
-    if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: { isHeld: true } };
+    if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: HELD };
     if (cause.type === 'attempt' || cause.type === 'suspend')
-      return { cause, result: row === null ? {} : applyEdit(row, cause) };
+      return { cause, result: row === null ? UNCHANGED : applyEdit(row, cause) };
     if (cause.type === 'due') {
       const isDue = row?.dueMs != null && row.dueMs <= cause.untilMs;
       const timer = isDue ? parseDetails(row).timers?.[0] : undefined;
-      return timer === undefined ? { cause, result: {} } : { cause: { type: 'timer', key: timer.key } };
+      return timer === undefined
+        ? { cause, result: UNCHANGED }
+        : { cause: { type: 'timer', key: timer.key } };
     }
-    if (cause.type === 'expire' && cause.index !== index) return { cause, result: {} };
+    if (cause.type === 'expire' && cause.index !== index) return { cause, result: UNCHANGED };
     const given = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
     if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')
       return { cause: given };
@@ -305,19 +308,12 @@ export class Turns {
 
   #refuseLate({ actor }: Job): StepResult {
     const title = formatName(actor.name);
-    const error = { type: 'error', code: ERROR.temporarilyUnavailable } as const;
-    if (this.#host.lacksSpace?.())
-      return { refusal: { ...error, text: `a disk is almost full, so ${title} takes no steps` } };
+    const code = ERROR.temporarilyUnavailable;
+    if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
     const isFlooded = actor.isSlow || actor.queue.length * actor.stepMs > SWEEP_MS;
     if (isFlooded)
-      return {
-        refusal: {
-          ...error,
-          text: `${title} gets events faster than it takes them; send fewer`,
-          isBusy: true,
-        },
-      };
-    return { refusal: { ...error, text: `the executor had no time for ${title}; repeat the request` } };
+      return refuse(code, `${title} gets events faster than it takes them; send fewer`, { isBusy: true });
+    return refuse(code, `the executor had no time for ${title}; repeat the request`);
   }
 
   /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */
@@ -333,7 +329,7 @@ export class Turns {
       else this.#overtake(actor, isOld);
       this.#removeJobs(actor, (job, position) => {
         if (job.request === undefined || !isOld(job)) return null;
-        if (job.request.storedResult !== null) return {};
+        if (job.request.storedResult !== null) return UNCHANGED;
         // Reject a request now if its step would start too late, so that a flood cannot hit the open-request limit.
         return isExpired(job, nowMs + position * actor.stepMs) ? this.#refuseLate(job) : null;
       });
@@ -345,8 +341,8 @@ export class Turns {
   #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
     for (const job of actor.queue) {
       if (!isOld(job) || !STOPPING.includes(job.cause.type)) continue;
-      const { cause, result = {} } = this.#decide(job);
-      if (result.row === undefined) continue;
+      const { cause, result = UNCHANGED } = this.#decide(job);
+      if (writesOf(result).row === undefined) continue;
       this.#abandonTurn(actor);
       actor.queue.splice(actor.queue.indexOf(job), 1);
       this.#host.complete(job, cause, result);
@@ -375,10 +371,10 @@ export class Turns {
     const text = `${formatName(actor.name)} is moving to another worker; repeat the request`;
     this.#abandonTurn(actor);
     this.#removeJobs(actor, ({ cause, request }) => {
-      if (cause.type === 'attempt') return actor.row == null ? {} : applyEdit(actor.row, cause);
-      if (cause.type === 'message') return { isHeld: true };
-      if (request?.storedResult !== null) return {};
-      return { refusal: { type: 'error', code: ERROR.temporarilyUnavailable, text } };
+      if (cause.type === 'attempt') return actor.row == null ? UNCHANGED : applyEdit(actor.row, cause);
+      if (cause.type === 'message') return HELD;
+      if (request?.storedResult !== null) return UNCHANGED;
+      return refuse(ERROR.temporarilyUnavailable, text);
     });
   }
 

@@ -16,7 +16,8 @@ import type { ActorOperation, ClientOutcome } from '../../../machines/operations
 import { stateText } from '../../runtime/plain-data.ts';
 import { type Invocation, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
-import { type Cause, isInspection, type StepResult } from './step.ts';
+import { writesOf } from './result.ts';
+import { type Cause, isInspection, type LiveResult } from './step.ts';
 
 /** A single observation of actor activity, used to update the metrics. */
 export type Measurement =
@@ -48,20 +49,21 @@ export class ActorTracer {
   #span: Span | undefined;
 
   /** @param run executes the step. It receives the step's trace context (W3C Trace Context), if tracing is enabled */
-  step(name: string, cause: Cause, run: (traceparent?: string) => StepResult): StepResult {
+  step(name: string, cause: Cause, run: (traceparent?: string) => LiveResult): LiveResult {
     if (isInspection(cause) || tracer() === undefined) return run();
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent)) as Span;
     this.#span = span;
     const result = within(span, () => run(formatTraceparent(span)));
     if (span.isRecording()) {
-      const { row, event, refusal } = result;
+      const { event } = result;
+      const { row } = writesOf(result);
       span.setAttributes({
         ...buildAttributes(type, id),
         'actorum.cause': cause.type,
         ...(typeof event?.type === 'string' && { 'actorum.event': event.type }),
         ...(row && { 'actorum.state': stateText(headOf(row.view).value) }),
-        ...(refusal && { 'actorum.refusal': refusal.text }),
+        ...(result.kind === 'refused' && { 'actorum.refusal': result.error.text }),
       });
     }
     this.#endStep(result.failure?.text);

@@ -5,7 +5,8 @@ import type { ActorTypes } from '../model/actor-types.ts';
 import { isError, selectFields } from '../model/error-fields.ts';
 import { listInvocations, splitName } from '../model/record.ts';
 import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
-import type { Cause, Edit, StepResult } from './step.ts';
+import { type StepResult, writesOf } from './result.ts';
+import type { Cause, Edit } from './step.ts';
 
 /**
  * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it
@@ -21,7 +22,7 @@ const DEFAULT_LIMIT = { steps: 100, characters: 4_000_000 } as const;
 const MAX_EVENT_LENGTH = 1100 * 1024;
 
 /**
- * Builds the history entry for a step. This may run user code, such as a `toJSON` method.
+ * Builds the history entry for a result, if it is a step. This may run user code, such as a `toJSON` method.
  * @param before the actor's row before the step
  */
 export function buildHistoryStep(
@@ -29,15 +30,17 @@ export function buildHistoryStep(
   name: string,
   cause: Cause | Edit,
   before: ActorRow | null,
-  { row, event, emitted = '', isIgnored }: StepResult,
+  result: StepResult,
   timeMs: number,
-): NonNullable<ActorChange['step']> {
+): ActorChange['step'] {
+  const { row, emitted } = writesOf(result);
+  if (row == null || emitted === undefined) return undefined;
   const limit = types.get(splitName(name)[0])?.historySteps ?? null;
   if (limit === 0) return { cause: '', limit };
   const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
-  const ignored = isIgnored ? ',"ignored":true' : '';
-  const text = `"time":${timeMs},"cause":"${cause.type}"${from}${ignored},"event":${formatEvent(types, cause, before, event)}`;
-  const fitting = DEFAULT_LIMIT.characters / (text.length + (row?.view.length ?? 0) + emitted.length);
+  const ignored = result.kind === 'stepped' && result.isIgnored ? ',"ignored":true' : '';
+  const text = `"time":${timeMs},"cause":"${cause.type}"${from}${ignored},"event":${formatEvent(types, cause, before, result.event)}`;
+  const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
 }
 

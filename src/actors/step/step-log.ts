@@ -3,7 +3,8 @@ import { type CommitOperation, decodeChange } from '../../../machines/durable/en
 import type { JsonEvent } from '../../../machines/operations.ts';
 import { hash } from '../../util/hash.ts';
 import { plainText } from '../model/values.ts';
-import type { Cause, Edit, StepResult } from './step.ts';
+import type { Diagnostics } from './result.ts';
+import type { Cause, Edit } from './step.ts';
 
 /**
  * In `actorum sim` and `actorum test`, the cluster records every actor write and its trigger in a step log. Clients
@@ -51,7 +52,7 @@ export function decodeStepLogEntry(text: string): StepLogEntry {
 export function encodeCause(
   cause: Cause | Edit,
   before: ActorRow | null,
-  { event, failure }: StepResult,
+  { event, failure }: Diagnostics,
 ): string {
   const key =
     'key' in cause

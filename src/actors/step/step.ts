@@ -1,13 +1,14 @@
 import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import { invariant } from '../../../machines/assert.ts';
 import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
 import {
   type CauseType,
-  type DurableActorEvent,
+  type DurableActorEffect,
   durableActorMachine,
   type Resting,
 } from '../../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
-import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { richText } from '../../protocol/rich-json.ts';
 import { bytesOfJson } from '../../protocol/values.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -40,6 +41,16 @@ import {
 } from '../model/xstate-internals.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
+import {
+  type Diagnostics,
+  type Failure,
+  HELD,
+  type InvocationUpdate,
+  refuse,
+  type Stepped,
+  type StepResult,
+  UNCHANGED,
+} from './result.ts';
 
 /**
  * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
@@ -108,49 +119,17 @@ export type Suspension = Fault & {
 /** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
 export type Fault = { readonly reason: string; readonly stack?: string | undefined };
 
-/**
- * The result of a step. No field is set if the step's trigger was out of date, for example a result from an invocation
- * that has already been cancelled.
- */
-export type StepResult = {
-  /** The actor's new row. Null means that the actor is deleted; omitted means that it is unchanged. */
-  row?: ActorRow | null;
-  /** The events emitted by the step, as a JSON array. Absent if the result is only bookkeeping, such as reindexing. */
-  emitted?: string;
-  sent?: readonly OutboxMessage[];
-  /** The error to return to the client, if the request was rejected. */
-  refusal?: Extract<Outcome, { type: 'error' }>;
-  /** Set if the actor cannot process the incoming message yet. The message stays in the outbox for a later retry. */
-  isHeld?: true;
-  /** Details of the error, for logging, if the step failed. */
-  failure?: { readonly text: string; readonly isUnreadable: boolean; readonly stack?: string | undefined };
-  /** Events to forward to running callback actors (`fromCallback`), each paired with the key of the receiving child. */
-  forCallbacks?: LiveActor['forCallbacks'];
-  /**
-   * The in-memory XState actor that ran the step. It is kept only if the actor has running invocations, because they
-   * may have subscribed to its snapshots.
-   */
-  live?: LiveActor | undefined;
-  /** The event that was delivered to the machine. */
-  event?: AnyEventObject | undefined;
-  /** Set if a message had no effect, because the current state has no enabled transition for its event. */
-  isIgnored?: true;
-  /** The reason why the current code cannot handle the message. If set, the message becomes a dead letter. */
-  unknown?: string;
-  /** Set if the commit must delete the actor's dead letters. */
-  isDiscarding?: true;
-};
+/** How the user's machine has run. The `durable-actor` chart gets this as an event, and decides what follows. */
+type MachineRun = Diagnostics &
+  (
+    | { readonly type: 'step.taken'; readonly isFinal: boolean; readonly result: Stepped & LiveResult }
+    | { readonly type: 'step.ignored'; readonly row: ActorRow }
+    | { readonly type: 'step.unknown'; readonly reason: string }
+    | { readonly type: 'step.failed' | 'step.unreadable'; readonly failure: Failure }
+  );
 
-/**
- * The result of running the user's machine. `ended` is the event that reports the outcome to the `durable-actor`
- * lifecycle statechart.
- */
-type MachineRun = Pick<
-  StepResult,
-  'event' | 'sent' | 'forCallbacks' | 'live' | 'row' | 'emitted' | 'failure' | 'isIgnored' | 'unknown'
-> & {
-  readonly ended: DurableActorEvent;
-};
+/** A result inside the executor, where it may refer to objects of user code. */
+export type LiveResult = StepResult & { readonly forInvocations?: InvocationUpdate | undefined };
 
 const stepper = createStepper(durableActorMachine);
 const RESTING = new Map(
@@ -173,18 +152,19 @@ export function step(
   cause: Cause,
   context: StepContext,
   fault: Fault | null = null,
-): StepResult {
+): LiveResult {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
-  if (cause.type === 'index') return row === null ? {} : reindex(types, type, name, row, context, fault);
+  if (cause.type === 'index')
+    return row === null ? UNCHANGED : reindex(types, type, name, row, context, fault);
   const { problem, creationProblem } = (cause.type === 'message' && cause.checked) || {};
-  if (problem !== undefined) return { unknown: problem };
-  if (creationProblem !== undefined && row === null) return { unknown: creationProblem };
+  if (problem !== undefined) return { kind: 'deadLetter', reason: problem };
+  if (creationProblem !== undefined && row === null) return { kind: 'deadLetter', reason: creationProblem };
   // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
-  if (row === null && cause.type === 'message' && cause.message.child !== undefined) return {};
+  if (row === null && cause.type === 'message' && cause.message.child !== undefined) return UNCHANGED;
   const resting = restingStateOf(row);
   if ('onlyToStart' in cause && (row === null || resting !== 'active' || isCurrent(types, name, row)))
-    return {};
+    return UNCHANGED;
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
   const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
     isExplicit,
@@ -200,24 +180,44 @@ export function step(
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.view}`;
     ran = types.environment.runStep(context.nowMs, seed, run);
-    ({ effects } = stepper.step(snapshot, ran.ended));
+    ({ effects } = stepper.step(snapshot, ran));
   }
-  const result: StepResult = { event: ran?.event };
-  if (ran?.failure !== undefined) result.failure = ran.failure;
-  if (ran?.isIgnored) result.isIgnored = true;
-  for (const effect of effects) {
-    if (effect.type === 'write') write(result, ran as MachineRun);
-    else if (effect.type === 'hold') result.isHeld = true;
-    else if (effect.type === 'keep') result.unknown = ran?.unknown as string;
-    else if (effect.type === 'discard') Object.assign(result, discard(row));
-    else if (effect.type === 'erase') Object.assign(result, row === null ? {} : { row: null });
-    else if (effect.type === 'suspend')
-      Object.assign(result, suspend(row as ActorRow, ran?.failure?.text ?? '', ran?.failure?.stack));
-    else if (effect.type === 'pause')
-      Object.assign(result, { row: pausedRow(result.row ?? (row as ActorRow)), emitted: '[]' });
-    else if (effect.type === 'refuse') result.refusal = buildRefusal(type, name, row, cause.type, ran);
+  const result = applyEffects(effects, row, ran, () => buildRefusal(type, name, row, cause.type, ran));
+  if (ran === null || ran.type === 'step.taken') return result;
+  return { event: ran.event, failure: ran.failure, ...result };
+}
+
+/** Carries out what the chart has decided. The first effect determines the kind of the result. */
+function applyEffects(
+  [effect, next]: readonly DurableActorEffect[],
+  row: ActorRow | null,
+  ran: MachineRun | null,
+  refuseRequest: () => StepResult,
+): LiveResult {
+  switch (effect?.type) {
+    case 'write':
+      invariant(ran?.type === 'step.taken', 'only a step that was taken is written');
+      return next?.type === 'pause' ? { ...ran.result, row: pausedRow(ran.result.row) } : ran.result;
+    case 'suspend':
+      invariant(row !== null && ran?.type === 'step.failed', 'only a failed step suspends its actor');
+      return suspend(row, ran.failure);
+    case 'keep':
+      invariant(ran?.type === 'step.unknown', 'only an unknown event becomes a dead letter');
+      return { kind: 'deadLetter', reason: ran.reason };
+    case 'pause':
+      return recordRepair(row && pausedRow(row));
+    case 'discard':
+      return recordRepair(row);
+    case 'erase':
+      return row === null ? UNCHANGED : { kind: 'deleted' };
+    case 'refuse':
+      return refuseRequest();
+    case 'hold':
+      return HELD;
+    case 'run':
+    case undefined:
+      return UNCHANGED;
   }
-  return result;
 }
 
 /** Recomputes an actor's indexed fields. The result has a new row only if the stored fields were outdated. */
@@ -231,7 +231,7 @@ function reindex(
 ): StepResult {
   const stored = parseDetails(row);
   const { version, fields: _, stamp: __, ...rest } = stored;
-  if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return {};
+  if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return UNCHANGED;
   const live = new LiveActor(types, type, name, context);
   const compute = () => {
     try {
@@ -245,36 +245,27 @@ function reindex(
     }
   };
   const { fields, stamp, failure } = types.environment.runStep(context.nowMs, () => name, compute);
-  const result: StepResult = {};
-  if (stamp !== stored.stamp) result.row = buildRow(row.view, { version, fields, stamp, ...rest } as Details);
-  if (failure !== null) {
-    const text = `lookups do not find ${formatName(name)}: ${failure.slice(0, MAX_REASON_LENGTH)}`;
-    result.failure = { text, isUnreadable: true };
-  }
-  return result;
+  const refilled = buildRow(row.view, { version, fields, stamp, ...rest } as Details);
+  const result: StepResult = stamp === stored.stamp ? UNCHANGED : { kind: 'updated', row: refilled };
+  if (failure === null) return result;
+  const text = `lookups do not find ${formatName(name)}: ${failure.slice(0, MAX_REASON_LENGTH)}`;
+  return { ...result, failure: { text, isUnreadable: true } };
 }
 
-function write(result: StepResult, { row, emitted, sent, forCallbacks, live }: MachineRun): void {
-  result.row = row as ActorRow;
-  result.emitted = emitted as string;
-  result.sent = sent as readonly OutboxMessage[];
-  result.forCallbacks = forCallbacks as LiveActor['forCallbacks'];
-  result.live = live;
-}
-
-/** Discards an actor's dead letters. The unchanged row is stored as a step, so that the history records it. */
-function discard(row: ActorRow | null): StepResult {
-  return row === null ? { isDiscarding: true } : { isDiscarding: true, row, emitted: '[]' };
+/** Stores a repair that runs no machine as a step, so that the history shows it. */
+function recordRepair(row: ActorRow | null): StepResult {
+  return row === null ? UNCHANGED : { kind: 'stepped', row, emitted: '[]', sent: [], isIgnored: false };
 }
 
 /** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
-function suspend(row: ActorRow, reason: string, stack?: string): Pick<StepResult, 'row' | 'emitted'> {
+function suspend(row: ActorRow, failure: Failure): StepResult {
+  const { text: reason, stack } = failure;
   const details = {
     ...parseDetails(row),
     suspended: reason,
     ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
   };
-  return { row: buildRow(failedView(row.view, reason), details), emitted: '[]' };
+  return { kind: 'suspended', row: buildRow(failedView(row.view, reason), details), failure };
 }
 
 /** Formats an actor's name for errors and logs. For example, `order/o-17` becomes `order o-17`. */
@@ -283,15 +274,16 @@ export function formatName(name: string): string {
 }
 
 function refuseUnknownType(name: string, cause: Cause): StepResult {
-  if (cause.type === 'discard') return { isDiscarding: true };
-  if (cause.type === 'message') return { unknown: `this code has no machine "${splitName(name)[0]}"` };
+  if (cause.type === 'discard') return UNCHANGED;
+  if (cause.type === 'message') return { kind: 'deadLetter', reason: describeMissingType(name) };
   const text = `${formatName(name)} cannot be read: the process that runs it has no machine "${splitName(name)[0]}"; start it with that machine`;
-  const failure = { text, isUnreadable: true };
-  return { failure, refusal: { type: 'error', code: ERROR.keyDoesNotExist, text } };
+  return { ...refuse(ERROR.keyDoesNotExist, text), failure: { text, isUnreadable: true } };
 }
 
-const IGNORED = { type: 'step.ignored' } as const;
-const UNKNOWN = { type: 'step.unknown' } as const;
+function describeMissingType(name: string): string {
+  return `this code has no machine "${splitName(name)[0]}"`;
+}
+
 const MAX_REASON_LENGTH = 2000;
 const MAX_STACK_LENGTH = 8000;
 /**
@@ -341,7 +333,8 @@ function runMachine(
       const hasStarted = upgrade.start();
       isReading = false;
       const delivery = prepareDelivery(live, cause);
-      if (delivery !== null && 'unknown' in delivery) return { ended: UNKNOWN, unknown: delivery.unknown };
+      if (delivery !== null && 'unknown' in delivery)
+        return { type: 'step.unknown', reason: delivery.unknown };
       event = delivery?.event;
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
@@ -349,8 +342,7 @@ function runMachine(
       const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
       isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
-      if (isIgnored && cause.type !== 'message')
-        return { ended: IGNORED, event, ...(stored === null ? { row } : {}) };
+      if (isIgnored && cause.type !== 'message') return { type: 'step.ignored', event, row };
       row = saveIndexed(live);
       for (const one of upgrade.dropped)
         live.log(`its ${one} has stopped, because this code does not continue it`);
@@ -359,23 +351,25 @@ function runMachine(
     const both = <T>(listOf: (live: LiveActor) => T[]) =>
       instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
     const emitted = both((live) => live.emitted);
-    const ran: MachineRun = {
-      ended: { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active' },
+    const forCallbacks = both((live) => live.forCallbacks);
+    const watched = stored?.needsRecovery ? last : null;
+    const result: Stepped & LiveResult = {
+      kind: 'stepped',
       row,
       event,
-      ...(isIgnored && { isIgnored }),
+      isIgnored,
       emitted:
         emitted.length === 0
           ? '[]'
           : `[${emitted.map((one) => richText(types.codec.cleanErrors(one, last)))}]`,
       sent: buildMessages(instances, context),
-      forCallbacks: both((live) => live.forCallbacks),
-      live: stored?.needsRecovery ? last : undefined,
+      forInvocations:
+        watched !== null || forCallbacks.length > 0 ? { live: watched, forCallbacks } : undefined,
     };
-    checkSize(row, ran);
+    checkSize(result);
     for (const live of instances) live.phase = 'ended';
     instances.length = 0;
-    return ran;
+    return { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active', result };
   } catch (error) {
     const on = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
     const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
@@ -388,8 +382,8 @@ function runMachine(
     const failure = { text, isUnreadable: isReading, stack };
     // An external event must not suspend its actor. No client is waiting for the error, so keep it as a dead letter.
     if (cause.type === 'message' && cause.message.isExternal && !isReading)
-      return { ended: UNKNOWN, unknown: text, event, failure };
-    return { ended: { type: isReading ? 'step.unreadable' : 'step.failed' }, event, failure };
+      return { type: 'step.unknown', reason: text, event, failure };
+    return { type: isReading ? 'step.unreadable' : 'step.failed', event, failure };
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
@@ -545,17 +539,16 @@ function buildRefusal(
   row: ActorRow | null,
   cause: CauseType,
   ran: MachineRun | null,
-): Extract<Outcome, { type: 'error' }> {
+): StepResult {
   const title = formatName(name);
-  const shown = row ?? ran?.row;
-  if (shown == null && ran === null) {
+  const shown = ran?.type === 'step.ignored' ? ran.row : row;
+  if (shown === null && ran === null) {
     const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
-    return { type: 'error', code: ERROR.keyDoesNotExist, text: `${title} does not exist${advice}` };
+    return refuse(ERROR.keyDoesNotExist, `${title} does not exist${advice}`);
   }
-  const { value = null, status = 'error' } = shown == null ? {} : headOf(shown.view);
+  const { value = null, status = 'error' } = shown === null ? {} : headOf(shown.view);
   const takes = status === 'active' && !ran?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
-  const refused = (text: string) =>
-    ({ type: 'error', code: ERROR.abort, text, refusal: { value, takes } }) as const;
+  const refused = (text: string) => refuse(ERROR.abort, text, { refusal: { value, takes } });
   if (ran?.failure !== undefined) return refused(ran.failure.text);
   if (cause === 'create') return refused(`${title} exists already`);
   if (status === 'paused') return refused(`${title} is paused; resume it first`);
@@ -646,7 +639,7 @@ export function explainUnknown(
   context: StepContext,
 ): string | undefined {
   const type = types.get(splitName(message.to)[0]);
-  if (type === undefined) return refuseUnknownType(message.to, { type: 'message', message }).unknown;
+  if (type === undefined) return describeMissingType(message.to);
   const live = new LiveActor(types, type, message.to, context);
   try {
     if (row === null) live.root.logic = type.machine;
@@ -669,27 +662,28 @@ export function showUnreadable(row: ActorRow, reason: string): Shown {
 /** Applies an internal update to an actor's row. Does nothing if the actor is suspended or paused. */
 export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
   const details = parseDetails(row);
-  if (details.suspended !== undefined || details.isPaused) return {};
+  if (details.suspended !== undefined || details.isPaused) return UNCHANGED;
   if (edit.type === 'suspend') {
     const { reason, stack, isCertain, invocation } = edit;
-    if (invocation !== undefined && !listInvocations(row).some(({ key }) => key === invocation)) return {};
-    if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return {};
-    return { ...suspend(row, reason, stack), failure: { text: reason, isUnreadable: false, stack } };
+    if (invocation !== undefined && !listInvocations(row).some(({ key }) => key === invocation))
+      return UNCHANGED;
+    if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return UNCHANGED;
+    return suspend(row, { text: reason, isUnreadable: false, stack });
   }
   const { children = [] } = details;
   const counted = children.map((child) => {
     const invocation = child.invocation && edit.invocations.get(child.key);
     return invocation === undefined ? child : { ...child, invocation };
   });
-  if (counted.every((child, position) => child === children[position])) return {};
-  return { row: buildRow(row.view, { ...details, children: counted }) };
+  if (counted.every((child, position) => child === children[position])) return UNCHANGED;
+  return { kind: 'updated', row: buildRow(row.view, { ...details, children: counted }) };
 }
 
 /**
  * Checks that a step's result fits in one message between nodes.
  * @throws Unstorable if it is too large
  */
-function checkSize(row: ActorRow, { emitted = '', sent = [] }: MachineRun): void {
+function checkSize({ row, emitted, sent }: Stepped): void {
   let length = emitted.length;
   for (const { from, to, event } of sent) length += 200 + from.length + to.length + event.length;
   if (length > MAX_ROW_LENGTH)

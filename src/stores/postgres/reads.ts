@@ -16,11 +16,11 @@ import {
   ABSENT,
   buildDeployError,
   buildReadOutcome,
-  type Refusal,
   SHOWN_UNDELIVERED,
   showActor,
   withUndelivered,
 } from '../../actors/owner/reads.ts';
+import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';

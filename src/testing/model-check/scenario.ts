@@ -3,6 +3,7 @@ import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
+import { holdsMessage, writesOf } from '../../actors/step/result.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from '../scenario/scenario.ts';
 import {
@@ -173,16 +174,11 @@ function linkOf({ from, to }: OutboxMessage): string {
 /** The world after a step; null if nothing changes. @throws Error when the step fails, and that is a finding */
 function after(scenario: Scenario, world: World, { name, cause }: Happening): World | null {
   const before = world.actors[name];
-  const {
-    row,
-    emitted = '[]',
-    sent = [],
-    failure,
-    isHeld,
-    event,
-  } = step(scenario.types, name, before?.row ?? null, cause, STILL);
+  const result = step(scenario.types, name, before?.row ?? null, cause, STILL);
+  const { row, emitted = '[]', sent = [] } = writesOf(result);
+  const { failure, event } = result;
   if (isFinding(scenario, failure?.text)) throw new Error(failureText(failure.text, event as object));
-  const taken = cause.type === 'message' && !isHeld ? cause.message : null;
+  const taken = cause.type === 'message' && !holdsMessage(result) ? cause.message : null;
   if (row == null && taken === null) return null;
   // The order between different senders and receivers makes no difference, so it must not make states differ.
   const outbox = [...world.outbox.filter((one) => one !== taken), ...sent.map((one) => ({ ...one, id: '' }))];

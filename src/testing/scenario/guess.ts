@@ -89,11 +89,13 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
   const failures = new Map<string, string | null>();
   let steps = 0;
   const take = (before: ActorRow | null, cause: Cause, what: string): boolean => {
-    const { row, failure } = step(types, name, before, cause, STILL);
+    const result = step(types, name, before, cause, STILL);
+    const { failure } = result;
     if (failure === undefined || !failures.has(what)) failures.set(what, failure?.text ?? null);
     // The tools report this with any data.
     if (failure !== undefined) return failure.text.includes(' cannot be stored: ');
-    if (row == null) return false;
+    if (result.kind !== 'stepped') return false;
+    const { row } = result;
     const children = parseDetails(row).children?.map(({ value }) => value);
     const key = JSON.stringify([headOf(row.view).value, children]);
     const count = visits.get(key) ?? 0;

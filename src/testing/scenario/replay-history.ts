@@ -11,7 +11,8 @@ import {
   parseView,
   viewText,
 } from '../../actors/model/record.ts';
-import { type Cause, type StepResult, step } from '../../actors/step/step.ts';
+import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
+import { type Cause, step } from '../../actors/step/step.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
 import { plainText, revive } from '../../protocol/rich-json.ts';
 import { machinesIn } from '../../runtime/introspection/machines.ts';
@@ -80,7 +81,7 @@ export function replayHistory(
     step(recorded) {
       steps += 1;
       const context = { nowMs: recorded.time, epoch: '0', token: `0-${steps}`, log() {}, sendLater() {} };
-      let result: StepResult = {};
+      let result = UNCHANGED;
       for (const cause of causesOf(types, name, row, recorded)) {
         const { stackTraceLimit } = Error;
         const run = () => {
@@ -89,13 +90,13 @@ export function replayHistory(
           return step(types, name, row, cause, context);
         };
         result = withVirtualGlobals(recorded.time, () => steps, run);
-        if (result.row !== undefined || result.failure !== undefined) break;
+        if (writesOf(result).row !== undefined || result.failure !== undefined) break;
       }
-      const { failure, refusal } = result;
+      const { failure } = result;
       if (failure !== undefined)
         throw Object.assign(new Error(failure.text), failure.stack && { stack: failure.stack });
-      if (refusal !== undefined) throw new Error(refusal.text);
-      row = result.row ?? row;
+      if (result.kind === 'refused') throw new Error(result.error.text);
+      row = writesOf(result).row ?? row;
       if (row === null)
         throw new Error(`${name} does not exist after ${recorded.event.type}; give the option "from"`);
       const { value, context: fields, status, output } = parseView(row);

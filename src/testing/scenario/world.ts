@@ -77,8 +77,9 @@ const firstStates = new WeakMap<Scenario, Map<string, Observed>>();
 export function firstStateOf(scenario: Scenario, name: string): Observed {
   const known = firstStates.get(scenario) ?? new Map<string, Observed>();
   if (known.has(name)) return known.get(name) as Observed;
-  const { row, failure } = step(scenario.types, name, null, { type: 'create' }, STILL);
-  if (row != null) {
+  const result = step(scenario.types, name, null, { type: 'create' }, STILL);
+  if (result.kind === 'stepped') {
+    const { row } = result;
     // A simulation of many seeds meets ever new names.
     if (known.size > 10_000) known.clear();
     firstStates.set(
@@ -88,7 +89,7 @@ export function firstStateOf(scenario: Scenario, name: string): Observed {
     return known.get(name) as Observed;
   }
   const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
-  throw new UsageError(String(failure?.text), hint);
+  throw new UsageError(String(result.failure?.text), hint);
 }
 
 /**

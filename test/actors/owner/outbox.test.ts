@@ -301,7 +301,7 @@ describe('the outbox', () => {
     const { outbox, delivered } = flooded(1000, 100, 100_000);
     for (const message of delivered) {
       const cause = { type: 'message', message } as const;
-      outbox.settle(message.to, cause, { isHeld: true });
+      outbox.settle(message.to, cause, { kind: 'held' });
       outbox.finish(message.to, cause);
     }
     expect([new Set(delivered.map(({ to }) => to)).size, outbox.counts.waiting]).toEqual([1000, 100_000]);
