@@ -3,15 +3,15 @@ import { hasPostgres } from '../../support/postgres.ts';
 
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
 const FILES = [
-  'server/history-and-lists',
-  'server/indexes',
-  'server/repairs',
-  'server/idempotency-keys',
-  'server/undelivered',
+  'server/routes/history-and-lists',
+  'server/routes/indexes',
+  'server/routes/repairs',
+  'server/routes/idempotency-keys',
+  'server/routes/undelivered',
   'server/deploys',
   'cli/actors',
-  'server/authorization',
-  'server/disclosure',
+  'server/http/authorization',
+  'server/http/disclosure',
   'client/ref',
 ];
 
