@@ -50,7 +50,10 @@ const COMMON = {
   testTimeout: 120_000 * MORE,
   hookTimeout: 120_000,
   pool: 'forks',
-  setupFiles: ['test/support/measure-cpu.ts', 'test/support/fast-check.ts'],
+  setupFiles: [
+    ...(process.env.CPU_TIMES ? ['test/support/measure-cpu.ts'] : []),
+    'test/support/fast-check.ts',
+  ],
   // Tests of clusters start several processes each.
   maxConcurrency: 3,
   env: {

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -8,6 +7,7 @@ import { actorsCommand } from '../../src/cli/actors.ts';
 import { startNode } from '../../src/server/index.ts';
 import { ownNodes } from '../server/own-nodes.ts';
 import { createAuthority } from '../support/certificates.ts';
+import { isInstalled } from '../support/programs.ts';
 
 /** test/project/runbook.test.ts runs the usual commands. These are the other cases. */
 
@@ -186,7 +186,7 @@ it('does not count or check through a node without machines', async () => {
     });
 });
 
-it.skipIf(spawnSync('openssl', ['version']).status !== 0)('uses a token file and a private CA', async () => {
+it.skipIf(!isInstalled('openssl'))('uses a token file and a private CA', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-tls-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const files = { ...createAuthority()('n1'), reader: `${'r'.repeat(32)} read\n` };

@@ -9,7 +9,7 @@ import { leaderOf, ServedCluster } from './served-cluster.ts';
 /** Three nodes on three machines with addresses of their own, whose network and processes fail while clients write. */
 
 const reason = whyNoNamespaces();
-if (reason !== null)
+if (SOAK && reason !== null)
   process.stderr.write(`network namespaces are not available, so their tests are skipped: ${reason}\n`);
 
 const IDS = ['n1', 'n2', 'n3'];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 /** The texts of PEM files, as `actorum serve` takes them. */
 export type Certificate = { readonly cert: string; readonly key: string; readonly ca: string };
 
-type Authority = {
+export type Authority = {
   /** Creates a certificate for this machine. @param usage its extended key usage */
   (name: string, usage?: string): Certificate;
   /** Revokes certificates. @returns the list of all revoked ones, as PEM */

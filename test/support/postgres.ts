@@ -36,10 +36,6 @@ const [BIN = '', BOUNCER = ''] = [find('initdb', 'postgres', 'pg_basebackup'), f
 export const POSTGRES_PROGRAM = join(BIN, 'postgres');
 export const hasPostgres = BIN !== '';
 export const hasPgBouncer = hasPostgres && BOUNCER !== '';
-if (!hasPgBouncer)
-  process.stderr.write(
-    `${hasPostgres ? 'pgbouncer' : 'PostgreSQL'} is not installed: the tests that need it are skipped\n`,
-  );
 
 /** Neither runs as root. */
 const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};

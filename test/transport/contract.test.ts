@@ -1,11 +1,12 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { serializeInPieces } from '../../machines/long-strings.ts';
 import { createAuthority } from '../support/certificates.ts';
+import { isInstalled } from '../support/programs.ts';
 import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';
 
 /** What holds for connections with and without TLS. */
 
-const issue = createAuthority();
+const issue = isInstalled('openssl') ? createAuthority() : null;
 const open: TestNode[] = [];
 
 afterEach(async () => {
@@ -18,13 +19,15 @@ const overTcp =
   (isSecure: boolean): Open =>
   (id, earlier) => {
     const peers = Object.fromEntries(earlier.map(({ address }, index) => [`n${index + 1}`, address]));
-    return tcpNode(id, { peers, tls: isSecure ? issue(id) : null });
+    return tcpNode(id, { peers, tls: isSecure && issue ? issue(id) : null });
   };
 
 describe.each([
   ['TCP', overTcp(false)],
   ['TLS', overTcp(true)],
-])('over %s', (_, openNode) => {
+])('over %s', (protocol, openNode) => {
+  beforeEach(({ skip }) => skip(protocol === 'TLS' && issue === null));
+
   /** Opens n1, n2, …, which know each other. */
   async function openNodes(count: number): Promise<TestNode[]> {
     const nodes: TestNode[] = [];

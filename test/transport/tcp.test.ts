@@ -1,8 +1,9 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { QUEUE_LIMIT_BYTES } from '../../src/transport/peer-transport.ts';
-import { createAuthority } from '../support/certificates.ts';
+import { type Authority, createAuthority } from '../support/certificates.ts';
+import { isInstalled } from '../support/programs.ts';
 import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';
 import { closeAll, keep, open, openBehind, serve } from './tcp-nodes.ts';
 
@@ -213,9 +214,13 @@ describe('strangers', () => {
   });
 });
 
-describe('certificates', () => {
-  const issue = createAuthority();
-  const foreign = createAuthority();
+describe.runIf(isInstalled('openssl'))('certificates', () => {
+  let issue: Authority;
+  let foreign: Authority;
+  beforeAll(() => {
+    issue = createAuthority();
+    foreign = createAuthority();
+  });
 
   it('a certificate of another authority is refused, and both nodes say why', async () => {
     const n1 = await open('n1', { tls: issue('n1') });
@@ -286,11 +291,12 @@ describe('nodes with shared keys', () => {
     expect(seen).not.toMatch(/common|greeting|probe/);
   });
 
-  it.each([
+  it.for([
     ['another secret', () => ({ secrets: ['other'] })],
     ['no secret', () => ({ secrets: [] })],
     ['a certificate', () => createAuthority()('n2')],
-  ])('refuse a node with %s, in both directions', async (_, credentials) => {
+  ] as const)('refuse a node with %s, in both directions', async ([kind, credentials], { skip }) => {
+    skip(kind === 'a certificate' && !isInstalled('openssl'));
     const first = await open('n1', { tls: { secrets: ['own'] } });
     const second = await open('n2', { tls: credentials(), peers: { n1: first.address } });
     first.learn({ n2: second.address });

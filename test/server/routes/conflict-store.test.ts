@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
@@ -8,6 +7,7 @@ import { requestJson } from '../../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
+import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
 import { makeFolder, startConflictNode } from '../conflict-nodes.ts';
 
@@ -211,7 +211,7 @@ it('checks tokens, and asks the hook about each key', async () => {
   expect((await ask(node, 'GET /trace')).status).toBe(401);
 });
 
-it.skipIf(spawnSync('openssl', ['version']).status !== 0)('serves and replicates over TLS', async () => {
+it.skipIf(!isInstalled('openssl'))('serves and replicates over TLS', async () => {
   const [folder, issue] = [makeFolder(), createAuthority()];
   const { ca, ...own } = issue('node');
   const tls = { cert: join(folder, 'cert'), key: join(folder, 'key'), ca: join(folder, 'ca') };

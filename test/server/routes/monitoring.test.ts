@@ -8,11 +8,9 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { traceRequest } from '../../../src/actors/step/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
 import { leaderOf } from '../served-cluster.ts';
-
-const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
-if (!hasPromtool) process.stderr.write('promtool is not installed: the test that needs it is skipped\n');
 
 const PATIENCE = { timeout: 60_000 };
 const directory = mkdtempSync(join(tmpdir(), 'actorum-monitoring-'));
@@ -134,7 +132,7 @@ describe('metrics', () => {
     expect(named.filter((name) => !new RegExp(`^(# TYPE )?${name}[ {]`, 'm').test(text))).toEqual([]);
   });
 
-  it.skipIf(!hasPromtool)('and the alert rules pass promtool', async () => {
+  it.skipIf(!isInstalled('promtool'))('and the alert rules pass promtool', async () => {
     const metrics = spawnSync('promtool', ['check', 'metrics'], { input: await scrape(), encoding: 'utf8' });
     expect([metrics.status, metrics.stderr]).toEqual([0, '']);
     const rules = spawnSync('promtool', ['check', 'rules', 'examples/alerts.yml'], { encoding: 'utf8' });

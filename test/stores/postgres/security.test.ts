@@ -8,6 +8,7 @@ import { Database } from '../../../src/stores/postgres/database.ts';
 import type { UsageError } from '../../../src/util/usage.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
 import { hasPostgres, PostgresServer } from '../../support/postgres.ts';
+import { isInstalled } from '../../support/programs.ts';
 
 /** The parameters of libpq that concern security. A worker meets each demand, or does not connect. */
 
@@ -101,7 +102,7 @@ it.each([
   expect(received).not.toMatch(/s3cret|select/);
 });
 
-describe.skipIf(!hasPostgres)('a server with TLS', () => {
+describe.runIf(hasPostgres && isInstalled('openssl'))('a server with TLS', () => {
   let server: PostgresServer;
   let issue: ReturnType<typeof createAuthority>;
   let own: Certificate;

@@ -8,6 +8,7 @@ import { parseUrl } from '../../../src/stores/postgres/url.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { soakOnly } from '../../support/more.ts';
 import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
+import { isInstalled } from '../../support/programs.ts';
 import { DatabaseProxy } from './proxy.ts';
 import { ACTORS, captured, connected, PATIENT, range, worker, workers, write } from './workers.ts';
 
@@ -100,7 +101,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect(await server.sql(`select 1 from ${storeSchema}.sessions`)).toHaveLength(1);
   });
 
-  it('with TLS is explained, and the PG variables name the CA', async () => {
+  it.runIf(isInstalled('openssl'))('with TLS is explained, and the PG variables name the CA', async () => {
     const { cert, key, ca } = createAuthority()('database');
     const server = await PostgresServer.start();
     onTestFinished(() => server.end());

@@ -1,9 +1,10 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WallClocks } from '../../../src/testing/processes/wall-clocks.ts';
+import { isInstalled } from '../../support/programs.ts';
 
 const DAY_S = 86_400;
 
@@ -16,7 +17,7 @@ test.for([
   ],
   ['ruby', '-e', 'puts Time.now.to_f'],
 ])('the wall clock of %s is shifted', ([program = '', ...args], { skip, onTestFinished }) => {
-  if (spawnSync(program, ['--version']).status !== 0) skip(`${program} is not installed`);
+  if (!isInstalled(program)) skip(`${program} is not installed`);
   const directory = mkdtempSync(join(tmpdir(), 'actorum clocks '));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const clocks = new WallClocks(directory, ['n1', 'n2']);

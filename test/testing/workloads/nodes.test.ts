@@ -1,8 +1,8 @@
-import { spawnSync } from 'node:child_process';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { SOAK, soakOnly } from '../../support/more.ts';
+import { isInstalled } from '../../support/programs.ts';
 import { caught, LOW_RATE, type Ran, ran } from '../processes/ran.ts';
 
 /**
@@ -104,9 +104,7 @@ const VARIANTS = ['broadcast', 'pn-counter', 'txn-rw-register'];
 const WITHOUT_RACE = ['valid', 'protocol', 'wrong-echo', 'no-success', 'availability'];
 
 const MISSING = new Map(
-  Object.entries({ '.py': 'python3', '.rb': 'ruby' }).filter(
-    ([, name]) => spawnSync(name, ['--version']).status !== 0,
-  ),
+  Object.entries({ '.py': 'python3', '.rb': 'ruby' }).filter(([, name]) => !isInstalled(name)),
 );
 
 function runTest(

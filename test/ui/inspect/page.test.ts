@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openLiveView } from '../../../src/ui/inspect/index.ts';
-import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
 import { SOAK } from '../../support/more.ts';
 import { HEADER, RECORDS } from './run.ts';
 
@@ -56,7 +56,6 @@ function luminance(colour: Colour): number {
 }
 
 const executable = findBrowser();
-if (executable === null) process.stderr.write(`test/ui/inspect/page.test.ts is skipped: ${NO_BROWSER}\n`);
 
 /** A run of `actorum sim` with three nodes and a fault now and then. */
 const SIMULATED = [

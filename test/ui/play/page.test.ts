@@ -8,7 +8,7 @@ import { WORKLOADS } from '../../../machines/operations.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
-import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
+import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
@@ -30,7 +30,6 @@ const LINKS = [
 type Place = { readonly x: number; readonly y: number };
 
 const executable = findBrowser();
-if (executable === null) process.stderr.write(`test/ui/play/page.test.ts is skipped: ${NO_BROWSER}\n`);
 
 it('the page is smaller than 1 MB', () => {
   for (const file of [BUILT, COMMITTED]) expect(statSync(file).size).toBeLessThan(1_000_000);
