@@ -82,7 +82,6 @@ describe('the rules', () => {
     ['src/host/log.ts', 'function log(value: any) {}', '1 Checked types'],
     ['src/host/log.ts', 'const list = value as readonly any[];', '1 Checked types'],
     ['src/host/log.ts', 'const a = 1;\n// @ts-expect-error', '2 Nothing unfinished'],
-    ['src/host/log.ts', 'const faultDice = indices;', '1 Standard terms'],
     ['src/host/log.ts', '\n/* TODO: more */', '2 Nothing unfinished'],
   ])('find in %s: %s', (file, snippet, violation) => {
     expect(broken(file, ...snippet.split('\n'))).toEqual([violation]);

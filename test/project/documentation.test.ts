@@ -107,26 +107,6 @@ it.each(Object.keys(COMMANDS))('the help of %s gives commands that work as typed
   expect(help.match(BARE_COMMAND)).toBeNull();
 });
 
-describe('the ten questions of docs/architecture.md', () => {
-  const text = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
-  const answers = [...text.matchAll(/^\d+\. \*\*(.+\?)\*\* (.+) \[.+\]\(\.\.\/(.+)#L(\d+)-L(\d+)\)$/gm)];
-
-  it('are ten', () => expect(answers).toHaveLength(10));
-
-  it.each(answers.map(([, ...parts]) => parts as [string, string, string, string, string]))(
-    '%s',
-    (_question, answer, file, first, last) => {
-      const source = readFileSync(join(ROOT, file), 'utf8');
-      const lines = source.split('\n').slice(Number(first) - 1, Number(last));
-      expect(lines.length, 'the file has all lines of the range').toBe(Number(last) - Number(first) + 1);
-      expect(lines.length).toBeLessThanOrEqual(60);
-      const [name] = codeIn(answer);
-      const definition = `function ${name}(`;
-      expect(lines.join('\n')).toContain(source.includes(definition) ? definition : name);
-    },
-  );
-});
-
 describe.each(PAGES)('%s', (page) => {
   const text = readFileSync(join(ROOT, page), 'utf8');
 

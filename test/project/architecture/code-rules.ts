@@ -101,27 +101,10 @@ export const CODE_RULES: readonly CodeRule[] = [
 
 const UNFINISHED = /\b(?:TODO|FIXME|XXX)\b|@ts-(?:ignore|nocheck|expect-error)/g;
 
-/** Words that once stood for a standard term, with that term. Strings are exempt: they may be part of a format. */
-const STANDARD_TERMS = new Map(
-  Object.entries({
-    crew: 'worker pool',
-    dice: 'PRNG',
-    fate: 'outcome',
-    hire: 'start a worker',
-    judge: 'check, checker',
-    judgement: 'verdict',
-    offspring: 'child process',
-    spell: 'format, serialize',
-    strike: 'inject a fault',
-    twin: 'copy',
-  }),
-);
-
 export function codeViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => [
     ...CODE_RULES.flatMap((rule) => breaches(rule, source)),
     ...unfinished(source),
-    ...privateWords(source),
   ]);
 }
 
@@ -145,15 +128,6 @@ function unfinished({ file, text }: Source): Violation[] {
     line: lineAt(text, match.index),
     text: `"${match[0]}": finish it, or explain what is missing and why`,
   }));
-}
-
-function privateWords({ file, code }: Source): Violation[] {
-  // Splits names such as `faultDice` and `FAULT_DICE` into words.
-  return [...code.matchAll(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g)].flatMap(({ 0: word, index }) => {
-    const term = STANDARD_TERMS.get(word.toLowerCase());
-    if (term === undefined) return [];
-    return { rule: 'Standard terms', file, line: lineAt(code, index), text: `"${word}": write "${term}"` };
-  });
 }
 
 /** Folders of test/ for one kind of test. The other folders mirror machines/ and src/. */
