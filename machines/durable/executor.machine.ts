@@ -3,7 +3,7 @@ import { chartActions } from '../chart.ts';
 
 /**
  * How a node supervises its executor, the process that runs the user's code. The node restarts an executor that ends or
- * stops answering, and decides which actor caused that (Armstrong 2003, Making reliable distributed systems in the presence
+ * stops answering (Armstrong 2003, Making reliable distributed systems in the presence
  * of software errors, 5.2).
  *
  * The chart counts ticks of the node's timer instead of reading a clock. So a pause of the node is not blamed on the executor.
@@ -24,8 +24,9 @@ export type Ending = {
   readonly stack?: string | undefined;
   /** The task that was running; `module` for code outside of all tasks; null if that is unknown, or if none ran. */
   readonly suspect: Task | 'module' | null;
-  /** The suspect has caused the end. After a signal this is false, because another process may have sent it. */
+  /** The suspect has caused the end. False for a signal or a full heap, which can hit any code. */
   readonly isCertain: boolean;
+  readonly isOutOfMemory?: boolean;
 };
 
 export type ExecutorContext = {
@@ -39,8 +40,6 @@ export type ExecutorContext = {
   readonly failedStarts: number;
   /** An executor has ended for an unknown reason. Later ones report each task before it runs, which costs time. */
   readonly reportsTasks: boolean;
-  /** The suspects of the latest uncertain endings, oldest first. */
-  readonly suspects: readonly Ending['suspect'][];
 };
 
 export type ExecutorEvent =
@@ -62,8 +61,8 @@ export type ExecutorEffect =
   /** Ask the executor to stop its invocations and to exit. */
   | { readonly type: 'finish' }
   | { readonly type: 'kill' }
-  /** All running work is lost. Suspend the culprit, and start the other work again. */
-  | { readonly type: 'recover'; readonly ending: Ending; readonly culprit: Ending['suspect'] }
+  /** All running work is lost. Suspend the culprit, if there is one, and start the other work again. */
+  | { readonly type: 'recover'; readonly ending: Ending }
   /** The user's modules cannot be loaded. */
   | { readonly type: 'complain'; readonly ending: Ending };
 
@@ -73,27 +72,6 @@ const FINISH_TICKS = 4;
 /** The time to load the modules again: one minute. The first start has no limit. */
 const LOAD_TICKS = 240;
 const MAX_BACKOFF_TICKS = 20;
-const MAX_SUSPECTS = 8;
-
-/** An uncertain suspect is the culprit if it was also the suspect of an earlier ending. */
-function findCulprit({ suspects }: ExecutorContext, { suspect, isCertain }: Ending): Ending['suspect'] {
-  return isCertain || suspects.some((one) => isSame(one, suspect)) ? suspect : null;
-}
-
-/** Compares actors and not steps, because the result of an invocation is a new step after each restart. */
-function isSame(a: Ending['suspect'], b: Ending['suspect']): boolean {
-  if (a === null || b === null || a === 'module' || b === 'module') return a === b;
-  return a.actor === b.actor && (a.actor !== '' || a.id === b.id);
-}
-
-function rememberSuspect(context: ExecutorContext, ending: Ending): Partial<ExecutorContext> {
-  const { suspect, isCertain } = ending;
-  if (isCertain) return {};
-  if (suspect === null) return { reportsTasks: true };
-  const others = context.suspects.filter((one) => !isSame(one, suspect));
-  const isCulprit = findCulprit(context, ending) !== null;
-  return { reportsTasks: true, suspects: isCulprit ? others : [...others, suspect].slice(-MAX_SUSPECTS) };
-}
 
 const { update, effects, guard } = chartActions<ExecutorContext, ExecutorEvent, ExecutorEffect>();
 
@@ -111,8 +89,8 @@ export const executorMachine = setup({
     clearTicks: update(() => ({ ticks: 0 })),
     noteLoad: update(() => ({ hasLoaded: true, failedStarts: 0, ticks: 0 })),
     noteFailedStart: update(({ failedStarts }) => ({ failedStarts: failedStarts + 1 })),
-    rememberSuspect: update('ended', (context, { ending }) => ({
-      ...rememberSuspect(context, ending),
+    noteEnding: update('ended', ({ reportsTasks }, { ending }) => ({
+      reportsTasks: reportsTasks || !ending.isCertain,
       ticks: 0,
     })),
     spawn: effects(({ reportsTasks }) => [{ type: 'spawn', reportsTasks }]),
@@ -124,9 +102,7 @@ export const executorMachine = setup({
     resume: effects(() => [{ type: 'resume' }]),
     finish: effects(() => [{ type: 'finish' }]),
     kill: effects(() => [{ type: 'kill' }]),
-    recover: effects('ended', (context, { ending }) => [
-      { type: 'recover', ending, culprit: findCulprit(context, ending) },
-    ]),
+    recover: effects('ended', (_context, { ending }) => [{ type: 'recover', ending }]),
     complain: effects('ended', (_context, { ending }) => [{ type: 'complain', ending }]),
   },
   guards: {
@@ -144,7 +120,6 @@ export const executorMachine = setup({
     hasLoaded: false,
     failedStarts: 0,
     reportsTasks: false,
-    suspects: [],
   }),
   initial: 'starting',
   states: {
@@ -173,7 +148,7 @@ export const executorMachine = setup({
       on: {
         heartbeat: { actions: 'clearTicks' },
         tick: [{ guard: 'isSilent', actions: 'kill' }, { actions: ['countTick', 'wait', 'ping'] }],
-        ended: { target: 'starting', actions: ['recover', 'rememberSuspect'] },
+        ended: { target: 'starting', actions: ['recover', 'noteEnding'] },
         'ownership.ended': 'retiring',
         stop: 'stopping',
       },

@@ -9,7 +9,8 @@ import {
 } from '../../machines/durable/changes.ts';
 import type { Ending } from '../../machines/durable/executor.machine.ts';
 import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../machines/operations.ts';
-import { Executor, type Launch, type Link, launchInProcess } from '../../src/actors/executor/executor.ts';
+import { Executor, type Launch, type Link } from '../../src/actors/executor/executor.ts';
+import { InProcessExecutor, launchInProcess } from '../../src/actors/executor/in-process.ts';
 import { NO_SANDBOX, type RunnerHost } from '../../src/actors/executor/ports.ts';
 import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { splitName } from '../../src/actors/model/record.ts';
@@ -43,6 +44,8 @@ export class MemoryOwner {
   isStalled = false;
   /** While this is true, the executor reads no commands. */
   isExecutorHeld = false;
+  /** Whether later owners behave as if the user's code ran in a process of its own. */
+  hasExecutorProcess = false;
   /** How long the store takes to load an actor. */
   loadMs = 1;
   types!: ActorTypes;
@@ -232,7 +235,10 @@ export class MemoryOwner {
         },
       };
     };
-    const executor = new Executor(launch, { timers, defer });
+    const ports = { timers, defer, nowMs: clocks.nowMs };
+    const executor = this.hasExecutorProcess
+      ? new Executor(launch, ports)
+      : new InProcessExecutor(launch, ports);
     executor.notices.subscribe(({ text }) => this.notices.push(text));
     return executor;
   }

@@ -7,6 +7,7 @@ import { builtModuleFile } from '../../host/package.ts';
 import { decodeReport, encodeCommand } from './encoding.ts';
 import type { Link, LinkListener } from './executor.ts';
 import {
+  describeFullHeap,
   type ExecutorSettings,
   type FromExecutor,
   IDLE,
@@ -124,9 +125,10 @@ export class ExecutorProcess implements Link {
   }
 
   #hearWatchdog(lines: readonly string[]): void {
-    for (const { reason, stack, label } of parseLines<LastWords>(lines)) {
+    for (const { reason, stack, label, isHeapFull } of parseLines<LastWords>(lines)) {
       // If the blocking code belongs to no task, blame the user's modules rather than an actor.
       const suspect = label === null ? null : (parseLabel(label) ?? 'module');
+      if (isHeapFull) this.#ending ??= describeFullHeap(suspect);
       this.#ending ??= { reason, stack, suspect, isCertain: true };
     }
     if (!this.#hasEnded) this.#listener.onHeartbeat();
@@ -167,11 +169,8 @@ export class ExecutorProcess implements Link {
   /** Guesses the cause of an unannounced exit: the task that was running or, if memory ran out, the top allocator. */
   #explainDeath(reason: string): Ending {
     const isLeak = this.#allocating !== IDLE && (this.#isOutOfMemory || this.#running === IDLE);
-    return {
-      reason: this.#isOutOfMemory ? 'it has filled the heap' : reason,
-      suspect: parseLabel(isLeak ? this.#allocating : this.#running),
-      isCertain: false,
-    };
+    const suspect = parseLabel(isLeak ? this.#allocating : this.#running);
+    return this.#isOutOfMemory ? describeFullHeap(suspect) : { reason, suspect, isCertain: false };
   }
 }
 

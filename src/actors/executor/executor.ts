@@ -15,7 +15,6 @@ import { TransientMap } from '../../util/transient-map.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
 import type { ActorReport, Command, Report } from './protocol.ts';
-import { Runner } from './runner.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
 export type Launch = (listener: LinkListener, reportsTasks: boolean) => Link;
@@ -77,6 +76,8 @@ export class Executor {
   restarts = 0;
   /** The reason why the executor failed to start. Reset to null once an executor has loaded the user's modules. */
   problem: string | null = null;
+  /** Set when the node begins to shut down. From then on, failed and new promises are left to the next owner. */
+  isDraining = false;
   readonly #launch: Launch;
   readonly #timers: Timers;
   readonly #defer: (run: () => void) => void;
@@ -105,6 +106,11 @@ export class Executor {
   /** Whether an executor is running and accepts commands. */
   get isRunning(): boolean {
     return this.#isRunning;
+  }
+
+  /** Whether the user's code may have ended the actors' previous owner. Code in a process of its own cannot. */
+  get mayHaveEndedOwner(): boolean {
+    return false;
   }
 
   /** Returns a new id for a step, an attempt or a call. Ids are never reused while this node runs. */
@@ -181,7 +187,7 @@ export class Executor {
     if (effect.type === 'spawn') this.#spawn(effect.reportsTasks);
     else if (effect.type === 'wait')
       this.#timers.set('executor', effect.ticks * TICK_MS, () => this.#tell({ type: 'tick' }));
-    else if (effect.type === 'ping') this.#ping();
+    else if (effect.type === 'ping') this.ping();
     else if (effect.type === 'resume') this.#resume();
     else if (effect.type === 'kill') this.#link?.kill();
     else if (effect.type === 'recover') this.#recover(effect);
@@ -193,7 +199,7 @@ export class Executor {
   }
 
   /** Pings the executor, and fails the calls that have waited longer than `CALL_MS`. */
-  #ping(): void {
+  protected ping(): void {
     this.#link?.ping();
     this.#pings += 1;
     const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > CALL_MS);
@@ -244,7 +250,8 @@ export class Executor {
   }
 
   #recover(loss: Loss): void {
-    const { ending, culprit } = loss;
+    const { ending } = loss;
+    const culprit = ending.isCertain ? ending.suspect : null;
     this.restarts += 1;
     this.#commands = [];
     const frames = innerFrames(ending.stack, 3);
@@ -265,7 +272,7 @@ export class Executor {
   }
 }
 
-function describeCulprit(culprit: Loss['culprit']): string {
+function describeCulprit(culprit: Ending['suspect']): string {
   if (culprit === null) return '';
   if (culprit === 'module') return ' because of code that belongs to no actor';
   return ` because of ${culprit.actor === '' ? 'a schema, a migration or the authorize hook' : formatName(culprit.actor)}`;
@@ -273,25 +280,3 @@ function describeCulprit(culprit: Loss['culprit']): string {
 
 /** Describes the exit of an executor that stopped at the node's request. */
 export const FINISHED: Ending = { reason: 'the node has ended it', suspect: null, isCertain: false };
-
-/** Returns a launcher for an executor that runs user code on the node's own thread, without a child process. */
-export function launchInProcess(host: Omit<RunnerHost, 'send'>, onRunner?: (runner: Runner) => void): Launch {
-  return (listener) => {
-    const runner = new Runner({ ...host, send: listener.onReports });
-    let hasEnded = false;
-    const end = () => {
-      if (hasEnded) return;
-      hasEnded = true;
-      runner.close();
-      host.defer(() => listener.onEnd(FINISHED));
-    };
-    onRunner?.(runner);
-    host.defer(() => (hasEnded ? undefined : listener.onLoad()));
-    return {
-      send: (commands) => runner.receive(commands),
-      ping: listener.onHeartbeat,
-      finish: end,
-      kill: end,
-    };
-  };
-}

@@ -62,3 +62,8 @@ export function parseLabel(label: string): Ending['suspect'] {
   const space = label.indexOf(' ');
   return { id: Number(label.slice(0, space)), actor: label.slice(space + 1) };
 }
+
+/** Describes the end of an executor that ran out of memory while `suspect` was running. */
+export function describeFullHeap(suspect: Ending['suspect']): Ending {
+  return { reason: 'it has filled the heap', suspect, isCertain: false, isOutOfMemory: true };
+}

@@ -2,7 +2,8 @@ const TASK_NUMBER = 0;
 const STEP_TIMEOUT = 1;
 const LOOP_TURNS = 2;
 const LABEL_BYTES = 3;
-const HEADER_BYTES = 16;
+const HEAP_FULL = 4;
+const HEADER_BYTES = 20;
 /** The space for the label of a task. It must fit an actor's name, and an actor id has at most 1 KiB. */
 const MAX_LABEL_BYTES = 4096;
 
@@ -49,6 +50,18 @@ export class TaskBoard {
 
   countLoopTurn(): void {
     Atomics.store(this.#numbers, LOOP_TURNS, (this.loopTurns % 2 ** 30) + 1);
+  }
+
+  /**
+   * Whether the heap was almost full before the running task began. Garbage collection can then make any code miss its
+   * deadline.
+   */
+  get isHeapFull(): boolean {
+    return Atomics.load(this.#numbers, HEAP_FULL) === 1;
+  }
+
+  set isHeapFull(isFull: boolean) {
+    Atomics.store(this.#numbers, HEAP_FULL, Number(isFull));
   }
 
   /** The label of the task that the running code belongs to, even after an `await`. Empty if there is none. */

@@ -9,6 +9,8 @@ type Resource = { [TASK]?: Task | undefined };
 
 /** Allocations are tracked once this fraction of the heap is in use. A task that allocates as much is reported. */
 const HEAP_SHARE = 1 / 8;
+/** The heap counts as full from this fraction of its limit on. The limit includes the young generation. */
+const FULL_SHARE = 0.7;
 /** The maximum number of tasks whose allocations are tracked. When it is reached, all counts are reset. */
 const MAX_COUNTED = 10_000;
 
@@ -58,6 +60,12 @@ export class TaskTracker {
     board.countLoopTurn();
     this.#labels.length = 0;
     this.#switchTo(IDLE);
+  }
+
+  /** Tells the watchdog whether the heap is almost full. Must be called between tasks. */
+  measureHeap(): void {
+    const heap = getHeapStatistics();
+    board.isHeapFull = heap.used_heap_size > FULL_SHARE * heap.heap_size_limit;
   }
 
   #enter(label: string): void {

@@ -29,6 +29,8 @@ export type LastWords = {
   readonly stack?: string | undefined;
   /** The label of the task that blocked the thread, or null if the cause is that the node stopped pinging. */
   readonly label: string | null;
+  /** Whether a full heap may be the real cause. See `TaskBoard.isHeapFull`. */
+  readonly isHeapFull?: boolean;
 };
 
 const TICK_MS = 50;
@@ -121,6 +123,8 @@ function watchStep(elapsedMs: number): void {
     if (passesHalf(step.ms, elapsedMs, stepTimeoutMs)) void debug();
     return;
   }
+  // Interrupting the step would fail it. Let it run again in a new process, which has free memory.
+  if (board.isHeapFull) return end({ reason: 'a step is late', label: board.label, isHeapFull: true });
   void debug((stack) => {
     // The main thread is paused now, so the step cannot end between this check and the termination.
     if (board.taskNumber !== number) return false;
@@ -168,7 +172,7 @@ async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
   ]);
   isEnding = held.has(label);
   const reason = `it has held the thread for ${timeoutMs} ms; let long work await something, or raise the executor timeout`;
-  if (isEnding) end({ reason, stack, label });
+  if (isEnding) end({ reason, stack, label, isHeapFull: board.isHeapFull });
 }
 
 /** Kills the executor if the node stops pinging, because another node may have taken over its actors by then. */

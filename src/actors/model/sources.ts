@@ -138,10 +138,23 @@ export class Slots<T extends { readonly source: Source }> {
    * is last.
    */
   readonly #turns = new Set<Lane<T>>();
-  #free: number;
+  readonly #total: number;
+  readonly #limitOf: (source: Source) => number;
+  #promises = 0;
+  #callbacks = 0;
 
-  constructor(total: number) {
-    this.#free = total;
+  /**
+   * @param total the number of slots for promises
+   * @param limitOf returns a temporary limit on all promises, or on all other invocations, depending on the source
+   */
+  constructor(total: number, limitOf: (source: Source) => number) {
+    this.#total = total;
+    this.#limitOf = limitOf;
+  }
+
+  /** Whether an item waits while its temporary limit is reached. */
+  get isThrottled(): boolean {
+    return [...this.#turns].some(({ source }) => this.#isAtLimit(source));
   }
 
   /** Every source that has ever requested a slot. */
@@ -154,7 +167,7 @@ export class Slots<T extends { readonly source: Source }> {
    */
   take(source: Source): boolean {
     const lane = this.#getLane(source);
-    if (source.isPromise && (lane.waiting.size > 0 || !this.#hasRoom(lane))) return false;
+    if ((source.isPromise && lane.waiting.size > 0) || !this.#hasRoom(lane)) return false;
     this.#count(lane, 1);
     return true;
   }
@@ -205,12 +218,19 @@ export class Slots<T extends { readonly source: Source }> {
   }
 
   #hasRoom({ source, running }: Lane<T>): boolean {
-    return !source.isPromise || (this.#free > 0 && running < (source.concurrency ?? this.#free));
+    if (this.#isAtLimit(source)) return false;
+    const free = this.#total - this.#promises;
+    return !source.isPromise || (free > 0 && running < (source.concurrency ?? free));
+  }
+
+  #isAtLimit(source: Source): boolean {
+    return (source.isPromise ? this.#promises : this.#callbacks) >= this.#limitOf(source);
   }
 
   #count(lane: Lane<T>, change: number): void {
     lane.running += change;
-    if (lane.source.isPromise) this.#free -= change;
+    if (lane.source.isPromise) this.#promises += change;
+    else this.#callbacks += change;
   }
 
   #getLane(source: Source): Lane<T> {

@@ -27,7 +27,7 @@ type Counted = { readonly job: Job; readonly key: string; number: number; attemp
 /**
  * Protects against crash loops. A step that crashes or blocks its process commits nothing, so each new owner would run
  * it again. A new owner therefore commits an attempt record before it repeats such a step, and suspends the actor after
- * too many attempts.
+ * too many attempts. This applies only where the user's code runs in the node's process (`InProcessExecutor`).
  *
  * Attempts are stored as idempotency records, because those expire by themselves and work before the actor exists.
  */

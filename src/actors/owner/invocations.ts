@@ -1,13 +1,13 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
+import type { Ending, Task } from '../../../machines/durable/executor.machine.ts';
 import { DueQueue } from '../../util/due-queue.ts';
 import { hash } from '../../util/hash.ts';
-import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
 import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';
 import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import { type Edit, formatName } from '../step/step.ts';
-import { CulpritSearch, type SearchStep } from './culprit-search.ts';
+import { CrashPolicy } from './crash-policy.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
 
 type InvocationsHost = OwnerHost & {
@@ -37,7 +37,10 @@ type OpenInvocation = {
    * - `ended`: it has produced a result or was stopped.
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
-  attempt: Attempt | null;
+  /** The id of the running attempt. Each retry or restart is a new attempt. */
+  attemptId: number | null;
+  /** The wall-clock time at which the latest attempt began. */
+  beganMs: number;
   /** Whether a previous owner of the actor had already started this invocation. */
   readonly isInherited: boolean;
   /**
@@ -46,16 +49,14 @@ type OpenInvocation = {
    */
   weight: number;
 };
-/** A single run of an invocation. Each retry or restart is a new attempt. */
-type Attempt = { readonly id: number; readonly beganMs: number };
 
 /**
  * The crash limit. If the node itself crashes this many times in a row, each time soon after starting the same invocation,
- * the actor that owns the invocation is suspended.
+ * the actor that owns the invocation is suspended. Crashes count only where the user's code runs in the node's process.
  */
 export const MAX_CRASHES = 5;
 /** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
-export const SURVIVED_MS = 10_000;
+const SURVIVED_MS = 10_000;
 /**
  * Settings for isolating an invocation that crashes the node. A crash does not reveal which invocation caused it, so
  * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses
@@ -68,7 +69,6 @@ const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as co
  * restarts up to `starts` invocations.
  */
 const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
-const SEARCH_TIMER = 'culprit search';
 
 /**
  * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
@@ -94,9 +94,8 @@ export class Invocations {
   readonly #sources = new Map<string, Source>();
   /** Reports whether an actor will soon move to another process. If so, its new promises are not started here. */
   #isLeaving: (name: string) => boolean = () => false;
-  readonly #search = new CulpritSearch();
-  #heldBack: ReadonlySet<string> = new Set();
-  /** Invocations that may not start yet, because their actor is moving or is suspected of crashing the executor. */
+  readonly #crashPolicy: CrashPolicy;
+  /** Invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
   readonly #parked = new Set<OpenInvocation>();
   /**
    * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
@@ -120,7 +119,13 @@ export class Invocations {
 
   constructor(host: InvocationsHost) {
     this.#host = host;
-    this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES);
+    this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES, (source) => this.#crashPolicy.limitOf(source));
+    this.#crashPolicy = new CrashPolicy({
+      ...host,
+      hasWork: (name) => this.#actors.has(name) || host.isBusy(name),
+      isThrottled: () => this.#slots.isThrottled,
+      onRelease: () => this.#unpark(),
+    });
   }
 
   get hasUnsaved(): boolean {
@@ -206,34 +211,38 @@ export class Invocations {
     const open = this.#running.get(id);
     if (open === undefined) return;
     this.#end(open, outcome);
-    if (retriedError !== undefined) this.#retry(open, retriedError);
+    if (retriedError !== undefined && !this.#host.executor.isDraining) this.#retry(open, retriedError);
     this.#dispatch();
   }
 
   /**
    * Restarts the invocations that were lost in an executor crash, except those of the actor that caused it. The restart
    * does not count against an invocation's crash limit or retry limit.
-   * @returns the name of the actor that caused the crash, or null if it is unknown
+   * @returns the task that caused the crash, or null if it is unknown
    */
-  onLoss({ culprit }: Loss): string | null {
-    const lost = this.#listOpen().filter(({ phase }) => phase === 'running' || phase === 'ended');
-    let guilty = culprit === null || culprit === 'module' ? null : culprit.actor;
-    if (culprit === 'module') {
-      const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor.name)), this.#host.wallMs());
-      this.#followSearch(step);
-      guilty = step.culprit ?? null;
-    }
-    for (const open of lost) {
+  onLoss(ending: Ending): Task | null {
+    const nowMs = this.#host.wallMs();
+    const started = this.#listOpen().filter(({ phase }) => phase !== 'waiting');
+    const lost = started
+      .filter(({ phase }) => phase !== 'starting')
+      .map(({ actor, child, source, beganMs }) => ({
+        actor: actor.name,
+        key: child.key,
+        isPromise: source.isPromise,
+        ageMs: nowMs - beganMs,
+      }));
+    const culprit = this.#crashPolicy.onCrash(ending, lost);
+    for (const open of started) {
       this.#end(open);
       // If a step caused the crash, only that step fails. The actor may stay active, so restart its invocations too.
-      if (open.actor.name === guilty && !isStep(culprit)) continue;
+      if (open.actor.name === culprit?.actor && culprit.id === 0) continue;
       open.phase = 'waiting';
       open.invocation = { ...open.invocation, isWaiting: true };
       this.#endProbation(open);
       this.#slots.enqueue(open, open.invocation.sinceMs);
     }
-    this.#dispatch();
-    return guilty;
+    this.#unpark();
+    return culprit;
   }
 
   /**
@@ -291,22 +300,15 @@ export class Invocations {
   close(): void {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
-    this.#host.timers.clear(SEARCH_TIMER);
+    this.#crashPolicy.stop();
     for (const one of this.#listOpen()) this.#stop(one);
     this.#actors.clear();
     this.#unsaved.clear();
   }
 
-  #followSearch({ heldBack, trialMs }: SearchStep): void {
-    const { timers } = this.#host;
-    this.#heldBack = heldBack;
-    if (trialMs === null) timers.clear(SEARCH_TIMER);
-    else timers.set(SEARCH_TIMER, trialMs, () => this.#followSearch(this.#search.onSurvival()));
-    this.#unpark();
-  }
-
   #mustWait({ actor, source }: OpenInvocation): boolean {
-    return this.#heldBack.has(actor.name) || (source.isPromise && this.#isLeaving(actor.name));
+    if (this.#crashPolicy.holdsBack(actor.name)) return true;
+    return source.isPromise && (this.#host.executor.isDraining || this.#isLeaving(actor.name));
   }
 
   #unpark(): void {
@@ -324,18 +326,22 @@ export class Invocations {
     row: ActorRow,
     reported: Source,
   ): void {
-    const { epochOf, holds, wallMs, submit } = this.#host;
-    const { invocation } = child;
+    const { epochOf, holds, wallMs, submit, executor } = this.#host;
     const sourceKey = JSON.stringify(reported);
     const source = this.#sources.get(sourceKey) ?? reported;
+    let { invocation } = child;
     const isInherited = invocation.epoch !== epochOf(actor.name) && invocation.attempts > 0;
+    // An outage is no evidence against an invocation, so treat it as one that has been waiting.
+    if (isInherited && !executor.mayHaveEndedOwner)
+      invocation = { ...invocation, crashes: undefined, isWaiting: true };
     const open: OpenInvocation = {
       actor,
       child,
       source,
       invocation,
       phase: 'waiting',
-      attempt: null,
+      attemptId: null,
+      beganMs: 0,
       isInherited,
       weight: 0,
     };
@@ -461,7 +467,8 @@ export class Invocations {
     const id = executor.createId();
     const epoch = epochOf(name);
     open.phase = 'running';
-    open.attempt = { id, beganMs: wallMs() };
+    open.attemptId = id;
+    open.beganMs = wallMs();
     this.#running.set(id, open);
     this.#resuming.delete(open);
     types.environment.onAttempt(name, child.key);
@@ -506,23 +513,23 @@ export class Invocations {
   /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
   #end(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
     const { timers, executor, measure, wallMs } = this.#host;
-    const { child, source, phase, attempt } = open;
+    const { child, source, phase, attemptId, beganMs } = open;
     open.phase = 'ended';
-    open.attempt = null;
+    open.attemptId = null;
     timers.clear(`delay ${child.key}`);
     this.#resuming.delete(open);
     this.#parked.delete(open);
     if (phase === 'waiting') this.#slots.remove(open);
     else if (phase !== 'ended') this.#slots.release(source);
-    if (attempt === null) return;
-    this.#running.delete(attempt.id);
-    executor.send({ type: 'stop', id: attempt.id });
+    if (attemptId === null) return;
+    this.#running.delete(attemptId);
+    executor.send({ type: 'stop', id: attemptId });
     if (source.isPromise)
       measure?.({
         kind: 'attempt',
         source: source.name,
         outcome,
-        ms: Math.max(0, wallMs() - attempt.beganMs),
+        ms: Math.max(0, wallMs() - beganMs),
       });
   }
 
@@ -549,8 +556,4 @@ function countCrashes({ crashes = 0, isWaiting }: Invocation): number {
 
 function probationWeight(invocation: Invocation): number {
   return PROBATION.weights[countCrashes(invocation)] ?? 0;
-}
-
-function isStep(culprit: Loss['culprit']): boolean {
-  return typeof culprit === 'object' && culprit !== null && culprit.id !== 0;
 }

@@ -20,6 +20,7 @@ import { innerFrames } from '../../util/format.ts';
 import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';
+import { FAILURES } from '../model/xstate-internals.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { type StepResult, writesOf } from '../step/result.ts';
 import { type Edit, formatName } from '../step/step.ts';
@@ -314,19 +315,21 @@ export class Owner {
 
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
     const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
-    if (!this.#queue.submit(name, cause, undefined, isRepeat))
+    // The shutdown itself may have caused a failure. The invocation then stays open, and the next owner runs it again.
+    const isLeftOpen = this.#host.executor.isDraining && FAILURES.includes(cause.eventType);
+    if (isLeftOpen || !this.#queue.submit(name, cause, undefined, isRepeat))
       this.#host.executor.send({ type: 'release', eventIds: [cause.eventId] });
   }
 
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
-  #recover(loss: Loss): void {
-    const isStep = this.#turns.onLoss(loss);
-    const guilty = this.#invocations.onLoss(loss);
-    if (isStep || guilty === null || guilty === '') return;
-    const { reason, stack } = loss.ending;
-    this.#queue.submit(guilty, {
+  #recover({ ending }: Loss): void {
+    const culprit = this.#invocations.onLoss(ending);
+    const isStep = this.#turns.onLoss(ending, culprit);
+    if (isStep || culprit === null || culprit.actor === '') return;
+    const { reason, stack } = ending;
+    this.#queue.submit(culprit.actor, {
       type: 'suspend',
-      reason: `${formatName(guilty)} fails: ${reason}`,
+      reason: `${formatName(culprit.actor)} fails: ${reason}`,
       stack,
       isCertain: true,
     });

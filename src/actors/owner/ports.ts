@@ -37,8 +37,11 @@ export type OwnerHost = {
 /** A request's step must start within this fraction of the client's timeout. The rest is reserved for the commit. */
 export const START_SHARE = 0.9;
 
-/** The default time that a graceful shutdown waits for running promises, in milliseconds. */
-export const STOP_TIMEOUT_MS = 10_000;
+/**
+ * The default time that a graceful shutdown waits for running promises, in milliseconds. Docker kills a container ten
+ * seconds after SIGTERM, and the handover, open connections and the executor's exit can each take another second.
+ */
+export const STOP_TIMEOUT_MS = 6000;
 
 /** Counts of outstanding work, exported as metrics. */
 export type Backlog = {

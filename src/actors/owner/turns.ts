@@ -1,6 +1,6 @@
 import { invariant } from '../../../machines/assert.ts';
+import type { Ending, Task } from '../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import type { Loss } from '../executor/executor.ts';
 import {
   type JobCause,
   LOST_EVENT,
@@ -120,10 +120,10 @@ export class Turns {
    * Handles an executor crash: requeues the running batch, and drops the invocation events that the executor held.
    * @returns whether a step of that batch caused the crash. That step is marked to fail
    */
-  onLoss({ culprit, ending }: Loss): boolean {
+  onLoss(ending: Ending, culprit: Task | null): boolean {
     const { queue, executor } = this.#host;
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
-    const id = typeof culprit === 'object' ? culprit?.id : undefined;
+    const id = culprit?.id;
     const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
     const wasAbandoned = (this.#batch ?? []).some(({ turn }) => turn.steps.some((order) => order.id === id));
     this.#batch = null;
@@ -231,7 +231,8 @@ export class Turns {
   }
 
   #canFollow({ id, actor, cause, request, isRepeat }: Job, first: Job): boolean {
-    if (isRepeat && !this.#host.attempts.coversTurn(first)) return false;
+    if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
+      return false;
     if (request !== undefined && request.storedResult !== null) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
     if (cause.type === 'send') return request?.ifIndex === undefined;
@@ -297,8 +298,9 @@ export class Turns {
     return cause.type === 'invocation' && id <= this.#lostId ? { ...cause, eventId: LOST_EVENT } : cause;
   }
 
-  /** Returns the key for counting the step's attempts, or null if no previous owner can have started the step. */
+  /** Returns the key for counting the step's attempts, or null if the step cannot have ended a previous owner. */
   #findRepeatKey({ actor: { row = null }, isRepeat, fault }: Job, cause: JobCause): string | null {
+    if (!this.#host.executor.mayHaveEndedOwner) return null;
     if (cause.type === 'timer')
       return (row?.dueMs as number) <= this.#host.takenOverMs() && !fault ? cause.key : null;
     if (!isRepeat || fault !== null || !['active', 'absent'].includes(restingStateOf(row))) return null;

@@ -17,6 +17,7 @@ import {
 import { describeTypes } from '../../actors/executor/outline.ts';
 import { Runner } from '../../actors/executor/runner.ts';
 import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
+import { interceptSignal } from '../../actors/executor/signals.ts';
 import { TaskTracker } from '../../actors/executor/task-tracker.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
 import { ActorTracer } from '../../actors/step/actor-monitor.ts';
@@ -31,20 +32,25 @@ import { loadMachines } from '../load-machines.ts';
 const LOOP_TURN_MS = 100;
 /** The delay between the node's `finish` message and the exit. It is longer if the user has SIGTERM handlers. */
 const EXIT_MS = { withoutHandlers: 20, withHandlers: 700 } as const;
+/** The time within which a signal for all processes is assumed to reach the node, too. */
+const SIGNAL_MS = 250;
 
 const settings = JSON.parse(process.argv.splice(2)[0] as string) as ExecutorSettings;
 const sendToNode = (process.send as NonNullable<typeof process.send>).bind(process);
-const send = (message: FromExecutor) => void sendToNode(message);
 const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();
 const ignore = () => {};
+/** The messages that `delayMessages` holds back, or null if messages are sent at once. */
+let delayed: FromExecutor[] | null = null;
+let isFinishing = false;
 
 // Hide `process.send`, or libraries would assume that their own parent process is listening, and use it.
 Reflect.deleteProperty(process, 'send');
 // Stop user code from closing the IPC channel. The executor would get no more steps, yet still answer pings.
 process.disconnect = ignore;
-// Ignore signals, which a service manager may send to all processes. The node stops the executor after draining it.
-process.on('SIGTERM', ignore).on('SIGINT', ignore);
+// A service manager may signal all processes. The user's handlers must run only after the node has drained this one.
+interceptSignal('SIGTERM', delayMessages);
+interceptSignal('SIGINT', delayMessages);
 process.title = 'actorum executor';
 tuneHeap('actors');
 startWatchdog({ pingsFd: PINGS_FD, answersFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
@@ -54,6 +60,22 @@ await loadMachines(settings.files)
     if (!isUsageError(error)) throw error;
     sendToNode({ type: 'refused', message: error.message, hint: error.hint }, () => process.exit(2));
   });
+
+function send(message: FromExecutor): void {
+  if (delayed === null) sendToNode(message);
+  else delayed.push(message);
+}
+
+/** A signal also ends the programs that promises have started. The node must hear of the stop before those failures. */
+function delayMessages(): void {
+  if (delayed !== null) return;
+  const messages: FromExecutor[] = [];
+  delayed = messages;
+  timers.set('signal', SIGNAL_MS, () => {
+    delayed = null;
+    for (const message of messages) send(message);
+  });
+}
 
 function serve(types: ActorTypes): void {
   const tracker = new TaskTracker(settings.reportsTasks ? writeNote : null);
@@ -88,6 +110,7 @@ function serve(types: ActorTypes): void {
     writeNote({ ending: { reason, stack: frames, suspect, isCertain: true } });
   });
   const countTurn = () => {
+    tracker.measureHeap();
     tracker.onLoopTurn();
     timers.set('loop turn', LOOP_TURN_MS, countTurn);
   };
@@ -101,6 +124,9 @@ function serve(types: ActorTypes): void {
 
 /** Shuts the executor down: stops the invocations, runs the user's SIGTERM handlers, and exits shortly after. */
 function finish(runner: Runner): void {
+  // A node that stops right after losing its actors asks twice.
+  if (isFinishing) return;
+  isFinishing = true;
   const hasHandlers = process.listenerCount('SIGTERM') > 1;
   timers.set('exit', hasHandlers ? EXIT_MS.withHandlers : EXIT_MS.withoutHandlers, () => process.exit(0));
   runner.close();

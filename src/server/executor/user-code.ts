@@ -1,5 +1,6 @@
 import { ExecutorProcess, type ProcessListener } from '../../actors/executor/child-process.ts';
-import { Executor, type Launch, launchInProcess } from '../../actors/executor/executor.ts';
+import { Executor, type Launch } from '../../actors/executor/executor.ts';
+import { InProcessExecutor, launchInProcess } from '../../actors/executor/in-process.ts';
 import { buildOutlinedTypes } from '../../actors/executor/outline.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import type { Runner } from '../../actors/executor/runner.ts';
@@ -40,11 +41,11 @@ export function runInProcess(
     nowMs: monotonicMs,
     wallMs,
   };
-  const executor = new Executor(
+  const executor = new InProcessExecutor(
     launchInProcess(host, (started) => {
       runner = started;
     }),
-    ports,
+    host,
   );
   return {
     types,

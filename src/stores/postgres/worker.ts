@@ -238,6 +238,7 @@ export class Worker {
   /** Shuts the worker down: lets running promises finish, commits pending steps, and releases all partitions. */
   async stop(): Promise<void> {
     this.#isLeaving = true;
+    this.#options.executor.isDraining = true;
     while (this.failure === null && this.#awaitsPromises(() => true)) await sleep(PROMISES_POLL_MS);
     this.#tell({ type: 'stop' });
     return new Promise((resolve) => this.#stopped.subscribe(resolve));

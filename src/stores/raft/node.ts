@@ -289,6 +289,7 @@ export class ClusterNode implements NodeCore {
   handOver(done: () => void, stopTimeoutMs = STOP_TIMEOUT_MS): void {
     const { timers, nowMs } = this.#ports;
     const endMs = nowMs() + stopTimeoutMs;
+    this.executor.isDraining = true;
     const wait = () => {
       if (this.failure !== null) return done();
       if (this.#durable.windDown() && nowMs() < endMs) timers.set('handover', PROMISES_POLL_MS, wait);

@@ -158,8 +158,14 @@ export class Replay {
       if (known === undefined) this.#versions.set(actor, []);
       this.#versions.get(actor)?.push({ index, row, emitted, before, event: eventOf(cause, before) });
     }
-    // Faults of the cluster can make it suspend an invocation. That is no failure of the machine.
-    const failure = cause.type === 'suspend' ? undefined : cause.failure;
+    const { failure } = cause;
+    // Simulated invocations run no code of the user, so only a step can give a reason to suspend an actor.
+    if (cause.type === 'suspend' && row != null)
+      throw new Finding(
+        'wrongly-suspended',
+        actor,
+        `${actor} was suspended without a failed step: ${failure}`,
+      );
     if (isFinding(this.#scenario, failure))
       throw new Finding('actor-failed', actor, failureText(failure, cause.event as object));
     if (this.#scenario.guess !== null) this.failure ??= failure ?? null;

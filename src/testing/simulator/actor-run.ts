@@ -1,5 +1,6 @@
 import { invariant } from '../../../machines/assert.ts';
 import { sameJson } from '../../../machines/json.ts';
+import { listInvocations } from '../../actors/model/record.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -41,6 +42,8 @@ export function simulatedCore(
 /** A run of Raft with the user's machines: clients send the events of a scenario, and subscribers follow the actors. */
 export class ActorRun extends LogRun {
   readonly #subscribers: Subscribers;
+  /** The executor that has last started each invocation, by the invocation's key. */
+  readonly #startedIn: ReadonlyMap<string, string>;
 
   constructor(
     scenario: Scenario,
@@ -48,10 +51,15 @@ export class ActorRun extends LogRun {
     observe: (line: string) => void = () => {},
     records: TraceSink | null = null,
   ) {
+    const startedIn = new Map<string, string>();
     const createCore = simulatedCore((node, build) =>
-      scenario.typesOf(build, (name, key) => checkCommitted(node(), name, key)),
+      scenario.typesOf(build, (name, key) => {
+        checkCommitted(node(), name, key);
+        startedIn.set(key, identifyExecutor(node()));
+      }),
     );
     super(options, observe, records, { workload: actorsWorkload(scenario), createCore });
+    this.#startedIn = startedIn;
     this.#subscribers = new Subscribers(this.schedule, this.prng.fork(), (key, value) =>
       this.clients.observe({ f: 'watch', key }, value),
     );
@@ -70,7 +78,11 @@ export class ActorRun extends LogRun {
   }
 
   protected override *recover(): Phase {
-    yield until(this.schedule.nowMs + SETTLE_MS);
+    yield until(this.schedule.nowMs + SETTLE_MS / 2);
+    const stalled = this.#listStalledCallbacks();
+    yield until(this.schedule.nowMs + SETTLE_MS / 2);
+    const keys = this.#listStalledCallbacks().filter((key) => stalled.includes(key));
+    invariant(keys.length === 0, 'all open work runs again soon after the last fault', () => ({ keys }));
     yield* super.recover();
     this.#subscribers.end();
     this.#compareNodes();
@@ -87,6 +99,24 @@ export class ActorRun extends LogRun {
       ],
       ...super.figures(),
     ];
+  }
+
+  /**
+   * Lists the keys of the open callbacks and observables that the leader's executor has not started. They leave no trace
+   * in the step log, where `Replay.end` finds overdue timers, promises and messages.
+   */
+  #listStalledCallbacks(): readonly string[] {
+    const leader = this.cluster.hosts.find(({ leads }) => leads)?.node?.core;
+    if (!(leader instanceof ClusterNode)) return [];
+    const { tables } = leader.replica.state;
+    return tables
+      .toRecover()
+      .flatMap((name) => listInvocations(tables.get(name)?.row ?? null))
+      .filter(
+        ({ key, invocation }) =>
+          invocation.kind !== 'promise' && this.#startedIn.get(key) !== identifyExecutor(leader),
+      )
+      .map(({ key }) => key);
   }
 
   /** The checker sees the step log of one node. All nodes at the same index must have the same actors. */
@@ -108,6 +138,11 @@ export class ActorRun extends LogRun {
       }
     }
   }
+}
+
+/** A leader gets a new executor for each term, and after each crash. */
+function identifyExecutor(node: ClusterNode): string {
+  return `${node.status().term} ${node.executor.restarts}`;
 }
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {

@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Executor, type Launch, launchInProcess } from '../../actors/executor/executor.ts';
+import { Executor, type Launch } from '../../actors/executor/executor.ts';
+import { launchInProcess } from '../../actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
-import { SURVIVED_MS } from '../../actors/owner/invocations.ts';
 import type { Logger } from '../../host/log.ts';
 import { MachineDate, sleepReally } from '../../host/test-clock.ts';
 import type { OpenedDisk } from '../../replica/replica.ts';
@@ -89,9 +89,6 @@ export class VirtualNode {
     };
     const http = await openHttp({ backend, host: 'localhost', port: null, log: this.#log, hook, ...names });
     this.#started = { node, http };
-    await time.settle();
-    // Otherwise a few restarts in a row would look like crashes that a running invocation has caused.
-    time.stayBusy(SURVIVED_MS);
     await time.settle();
   }
 

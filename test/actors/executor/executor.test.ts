@@ -12,7 +12,8 @@ import {
 } from 'xstate';
 import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { Executor, launchInProcess } from '../../../src/actors/executor/executor.ts';
+import { Executor } from '../../../src/actors/executor/executor.ts';
+import { launchInProcess } from '../../../src/actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../../src/actors/executor/ports.ts';
 import type { Report } from '../../../src/actors/executor/protocol.ts';
 import { Runner } from '../../../src/actors/executor/runner.ts';
@@ -70,7 +71,7 @@ describe('the end of an executor', () => {
     const keys = calls.map(({ key }) => key);
     for (let ends = 0; ends < 8; ends += 1) {
       calls.length = 0;
-      owner.endExecutor();
+      owner.endExecutor({ suspect: { actor: 't/culprit', id: 0 }, isCertain: true });
       await owner.run(20);
       expect(calls.map(({ key }) => key).sort()).toEqual(keys.toSorted());
     }

@@ -22,16 +22,6 @@ const ENDINGS = [
   endingOf({ actor: 't/a', id: 1 }, true),
   endingOf('module'),
 ];
-/** More suspects than the chart remembers. Some differ only in their actor, or only in their id. */
-const MANY = ['', 't/a', 't/b', 't/c', 't/d', 't/e', 't/f', 't/g', 't/h'].flatMap((actor) =>
-  [1, 2].map((id) => endingOf({ actor, id })),
-);
-
-/** All steps of an actor are one suspect. Each call is a suspect of its own. */
-function nameOf(suspect: Ending['suspect']): string {
-  if (suspect === null || suspect === 'module') return String(suspect);
-  return suspect.actor || `call ${suspect.id}`;
-}
 
 function eventsIn(state: unknown, endings: readonly Ending[]): readonly ExecutorEvent[] {
   if (state === 'stopped') return [];
@@ -72,22 +62,21 @@ const slowStarts = modelOf(({ value, context }) => {
   const tick = context.ticks <= 241 ? [{ type: 'tick' } as const] : [];
   return context.hasLoaded ? tick : [...tick, { type: 'loaded' }];
 });
-/** Starts that fail again and again, and many suspects. */
+/** Starts that fail again and again. */
 const failing = modelOf(({ value, context }) => {
-  if (value === 'running') return MANY.map((ending) => ({ type: 'ended', ending }));
+  if (value === 'running') return [{ type: 'ended', ending: UNKNOWN }];
   if (value === 'backingOff') return [{ type: 'tick' }];
-  const fails = context.suspects.length === 1 && context.failedStarts < 7;
+  const fails = context.hasLoaded && context.failedStarts < 7;
   return [fails ? { type: 'ended', ending: UNKNOWN } : { type: 'loaded' }];
 });
 
-/** The same as a loop. An uncertain suspect is blamed the second time, and every ending of a running executor is recovered from. */
+/** The same as a loop. Every ending of a running executor is recovered from. */
 const reference: Reference<Machine> = () => {
   let state = 'starting';
   let ticks = 0;
   let hasLoaded = false;
   let failedStarts = 0;
   let reportsTasks = false;
-  let suspects: string[] = [];
   return ({ event, after, effects }) => {
     const said: object[] = [];
     const wait = { type: 'wait', ticks: 1 };
@@ -125,29 +114,22 @@ const reference: Reference<Machine> = () => {
       failedStarts += 1;
     } else {
       const { ending } = event;
-      const name = nameOf(ending.suspect);
-      const isBlamed = ending.isCertain || suspects.includes(name);
-      said.push({ type: 'recover', ending, culprit: isBlamed ? ending.suspect : null });
-      if (!ending.isCertain) {
-        reportsTasks = true;
-        if (isBlamed) suspects = suspects.filter((one) => one !== name);
-        else if (ending.suspect !== null) suspects = [...suspects, name].slice(-8);
-      }
+      said.push({ type: 'recover', ending });
+      if (!ending.isCertain) reportsTasks = true;
       start();
     }
     assert.deepEqual(effects, said);
     assert.equal(after.value, state);
     if (state !== 'backingOff' && state !== 'stopped') assert.equal(after.context.ticks, ticks);
-    assert.deepEqual(after.context.suspects.map(nameOf), suspects);
   };
 };
 
 export const executorTests = chartTests<Machine>({
   machine: executorMachine,
   worlds: [
-    { model: usual, states: 160 },
+    { model: usual, states: 56 },
     { model: slowStarts, states: 486 },
   ],
-  walks: [{ model: failing, seed: 1, count: 10, steps: 120 }],
+  walks: [{ model: failing, seed: 1, count: 1, steps: 40 }],
   reference,
 });

@@ -154,3 +154,18 @@ it.each(Object.entries({ order, ...(SOAK && { seats }) }))(
     }
   },
 );
+
+it.each(['partition:leader@2', 'kill:leader@1.5', 'executor-dies@3'])(
+  'no callback is suspended, and all run again, after %s',
+  (nemesis) => {
+    const device = xstate.createMachine({
+      id: 'device',
+      initial: 'off',
+      states: { off: { on: { WATCH: 'on' } }, on: { invoke: { src: xstate.fromCallback(() => {}) } } },
+    });
+    const scenario = new Scenario({ actors: { device }, events: { device: [{ type: 'WATCH' }] } });
+    const options = { nodes: '3', 'time-limit': '15', rate: '5', 'max-delay-ms': '10', nemesis };
+    for (const seed of seeds(1))
+      expect(simulateActors(scenario, seed, options).failure, `seed ${seed}`).toBeNull();
+  },
+);

@@ -1,0 +1,52 @@
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { createMachine, fromPromise } from 'xstate';
+
+/** A machine without a bug, whose promises depend on what a shutdown or a small heap takes away. */
+
+let isPoolOpen = true;
+process.on('SIGTERM', () => {
+  isPoolOpen = false;
+  process.stdout.write('the pool is closed\n');
+});
+
+const WORK = {
+  /** Uses the pool once the file `gate` exists. */
+  async query(gate: string) {
+    process.stdout.write(`query in ${process.pid}\n`);
+    while (!existsSync(gate)) await sleep(20);
+    if (!isPoolOpen) throw new Error('the pool is closed');
+  },
+  /** Waits for a program, unless the file `gate` exists. */
+  async convert(gate: string) {
+    const ended = promisify(execFile)('sleep', [existsSync(gate) ? '0' : '600']);
+    process.stdout.write(`convert in ${process.pid}\n`);
+    await ended.finally(() => process.stdout.write('the program has ended\n'));
+  },
+  /** Holds 16 MB for a second. */
+  async render() {
+    const rows = new Array(2_000_000).fill(1);
+    await sleep(1000);
+    return rows.at(-1);
+  },
+};
+
+export const healthy = createMachine({
+  id: 'healthy',
+  initial: 'idle',
+  states: {
+    idle: { on: { WORK: 'working' } },
+    working: {
+      invoke: {
+        src: fromPromise(async ({ input }) => WORK[input.work as keyof typeof WORK](input.gate)),
+        input: ({ event }) => event,
+        onDone: 'succeeded',
+        onError: 'failed',
+      },
+    },
+    succeeded: {},
+    failed: {},
+  },
+});
