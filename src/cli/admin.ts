@@ -42,7 +42,7 @@ const ADMIN = command(
   .addOption(tlsCaOption())
   .option('--learner', 'with add: leave the nodes as learners, which receive the log but do not vote')
   .option('--local', 'with members: show what the asked node itself knows, even without a leader')
-  .option('--timeout-s <n>', 'give up after so many seconds; the change may still happen later', seconds, 60)
+  .option('--timeout-s <n>', 'give up after this many seconds', seconds, 60)
   .option('--accept-data-loss', 'with recover: change the directory. Acknowledged writes may be lost')
   .option('--json', 'print the final members as JSON, or {"error": {"code", "text"}}')
   .addHelpText(

@@ -118,82 +118,111 @@ export type Change = {
 
 const TIMEOUT = 0;
 const UNAVAILABLE = 11;
+const CRASH = 13;
 const PRECONDITION_FAILED = 22;
-/** The codes of temporary errors, after which another attempt may succeed. */
-const TRANSIENT_CODES: readonly unknown[] = [TIMEOUT, UNAVAILABLE, 13, PRECONDITION_FAILED];
+/** The codes of temporary errors which guarantee that the request has no effect. */
+const REFUSAL_CODES: readonly unknown[] = [UNAVAILABLE, PRECONDITION_FAILED];
+/** The codes of all temporary errors, after which another attempt may succeed. */
+const TRANSIENT_CODES: readonly unknown[] = [...REFUSAL_CODES, TIMEOUT, CRASH];
 
 /**
  * Applies a membership change and waits for it to complete.
  * @returns the resulting membership
- * @throws AdminError if the change is rejected or times out. After a timeout, it may still take effect
+ * @throws AdminError if the change is rejected or times out. Its message says whether it may still take effect
  */
 export async function changeMembers(
   transport: Transport,
   change: Change,
   options: ChangeOptions = {},
 ): Promise<Members> {
-  const { nodes = [null], tell = () => {} } = options;
-  const attempt = createRetryDelay(transport, options, (change.add ?? []).length === 0 ? '' : LEARNERS_STAY);
+  const attempts = new Attempts(transport, options);
   for (;;) {
-    const members = await readMembers(transport, nodes, change);
-    const step = typeof members === 'string' ? members : nextStep(members, change);
-    if (typeof members !== 'string' && step === null) return members;
-    const problem =
-      typeof step === 'string' || step === null ? String(step) : await sendStep(transport, nodes, step);
-    if (problem !== null) tell(problem);
-    await attempt(problem);
+    const members = await readMembers(transport, options.nodes ?? [null], change);
+    if (typeof members === 'string') {
+      await attempts.pause(members);
+      continue;
+    }
+    const step = nextStep(members, change);
+    if (step === null) return members;
+    await attempts.pause(typeof step === 'string' ? step : await attempts.send(step));
   }
 }
 
 /**
  * Transfers leadership to the voter `to`.
- * @throws AdminError if the transfer is rejected or times out. After a timeout, it may still take effect
+ * @throws AdminError if the transfer is rejected or times out. Its message says whether it may still take effect
  */
 export async function transferLeadership(
   transport: Transport,
   to: string,
   options: ChangeOptions = {},
 ): Promise<void> {
-  const { nodes = [null], tell = () => {} } = options;
-  const attempt = createRetryDelay(transport, options);
+  const attempts = new Attempts(transport, options);
   for (;;) {
-    const problem = await sendStep(transport, nodes, { type: 'transfer_leadership', to });
+    const problem = await attempts.send({ type: 'transfer_leadership', to });
     if (problem === null) return;
-    tell(problem);
-    await attempt(problem);
+    await attempts.pause(problem);
   }
 }
 
-/**
- * Appended to the error message when adding voters times out. New nodes first join as learners, and they remain
- * learners after the timeout.
- */
-const LEARNERS_STAY = '; the new nodes may already be learners: repeat the command, or remove them';
+/** Sends the requests of one operation until its deadline, and tracks what they may have changed. */
+class Attempts {
+  readonly #transport: Transport;
+  readonly #options: ChangeOptions;
+  readonly #startMs: number;
+  /** The requests that were accepted, or whose outcome is unknown. */
+  readonly #unrefused: Body[] = [];
 
-/**
- * Returns a function that sleeps until the next attempt, or throws if the operation has timed out or been cancelled.
- * @param left a suffix for the timeout error that describes any partial effects of the operation
- */
-function createRetryDelay(
-  transport: Transport,
-  { deadlineMs = 60_000, pollMs = 100, signal }: ChangeOptions,
-  left = '',
-) {
-  const endMs = transport.nowMs() + deadlineMs;
-  return async (problem: string | null): Promise<void> => {
-    if (signal?.aborted)
-      throw new AdminError(TIMEOUT, 'cancelled before the change was complete; it may still happen');
-    if (transport.nowMs() + pollMs > endMs) {
-      // Strip "the operation did not happen" from the last error message, because an earlier attempt may have
-      // succeeded.
-      const why = problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
-      throw new AdminError(
-        TIMEOUT,
-        `not complete within ${deadlineMs} ms${why}; the change may still happen${left}`,
-      );
+  constructor(transport: Transport, options: ChangeOptions) {
+    this.#transport = transport;
+    this.#options = options;
+    this.#startMs = transport.nowMs();
+  }
+
+  /**
+   * Sends a request to each node in turn until one replies.
+   * @returns null on success, or an error message if the request should be retried
+   * @throws AdminError if the error is not retryable
+   */
+  async send(step: Body): Promise<string | null> {
+    for (const node of this.#options.nodes ?? [null]) {
+      const reply = await this.#transport.request(node, step);
+      if (!REFUSAL_CODES.includes(reply?.code)) this.#unrefused.push(step);
+      if (reply === null) continue;
+      if (reply.type === `${step.type}_ok`) return null;
+      const problem = String(reply.text ?? `unexpected reply of type ${reply.type}`);
+      if (TRANSIENT_CODES.includes(reply.code)) return problem;
+      throw new AdminError(Number(reply.code ?? TIMEOUT), problem);
     }
-    await transport.sleep(pollMs);
-  };
+    return 'no node answered';
+  }
+
+  /**
+   * Reports the problem, and waits until the next attempt.
+   * @throws AdminError if the operation has timed out or was cancelled
+   */
+  async pause(problem: string | null): Promise<void> {
+    const { deadlineMs = 60_000, pollMs = 100, signal, tell } = this.#options;
+    if (problem !== null) tell?.(problem);
+    if (signal?.aborted) throw this.#giveUp('cancelled before the change was complete');
+    if (this.#transport.nowMs() + pollMs > this.#startMs + deadlineMs) {
+      // The node's verdict covers only the last attempt.
+      const why = problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
+      throw this.#giveUp(`not complete within ${deadlineMs} ms${why}`);
+    }
+    await this.#transport.sleep(pollMs);
+  }
+
+  #giveUp(reason: string): AdminError {
+    if (this.#unrefused.length === 0)
+      return new AdminError(UNAVAILABLE, `${reason}; this command has changed nothing`);
+    const addsLearners = (step: Body) => 'learners' in step;
+    const parts = [reason];
+    if (!this.#unrefused.every(addsLearners)) parts.push('the change may still happen');
+    if (this.#unrefused.some(addsLearners))
+      parts.push('the new nodes may already be learners: repeat the command, or remove them');
+    return new AdminError(TIMEOUT, parts.join('; '));
+  }
 }
 
 /**
@@ -229,28 +258,6 @@ function nextStep(members: Members, { add = [], learners = [], remove = [] }: Ch
   const leaving = remove.filter((node) => all.includes(node));
   if (promoted.length === 0 && leaving.length === 0) return null;
   return { type: 'change_members', add: promoted, remove: leaving, if_index: index };
-}
-
-/**
- * Sends an admin request to each node in turn until one replies.
- * @returns null on success, or an error message if the request should be retried
- * @throws AdminError if the error is not retryable
- */
-async function sendStep(
-  transport: Transport,
-  nodes: readonly (string | null)[],
-  step: Body,
-): Promise<string | null> {
-  let problem = 'no node answered';
-  for (const node of nodes) {
-    const reply = await transport.request(node, step);
-    if (reply === null) continue;
-    if (reply.type === `${step.type}_ok`) return null;
-    problem = String(reply.text ?? `unexpected reply of type ${reply.type}`);
-    if (!TRANSIENT_CODES.includes(reply.code)) throw new AdminError(Number(reply.code ?? TIMEOUT), problem);
-    return problem;
-  }
-  return problem;
 }
 
 function list(nodes: readonly string[]): string {

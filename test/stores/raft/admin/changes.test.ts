@@ -86,7 +86,7 @@ describe('a change of members', () => {
     cluster.isolate('n4');
     const adding = changeMembers(transport, { add: ['n4'] }, { deadlineMs: 2000 });
     await expect(adding).rejects.toThrow(
-      /^not complete within 2000 ms \(n4 .*\); the change may still happen; the new nodes may already be learners/,
+      /^not complete within 2000 ms \(n4 .*\); the new nodes may already be learners/,
     );
   });
 
@@ -97,9 +97,32 @@ describe('a change of members', () => {
       request: () => Promise.resolve({ type: 'error', code: 11, text }),
     };
     await expect(transferLeadership(leaderless, 'n2', { deadlineMs: 2000 })).rejects.toThrow(
-      /^not complete within 2000 ms \(no leader was found within 880 ms\); the change may still happen$/,
+      /^not complete within 2000 ms \(no leader was found within 880 ms\); this command has changed nothing$/,
     );
   });
+
+  it('has changed nothing if the leader has refused every attempt', async () => {
+    cluster.host('n3').crash();
+    cluster.advance(3000);
+    await expect(changeMembers(transport, { remove: ['n2'] }, { deadlineMs: 2000 })).rejects.toMatchObject({
+      code: 11,
+      message: expect.stringMatching(/n3.*; this command has changed nothing$/),
+    });
+  });
+
+  it.each([null, { type: 'error', code: 0, text: 'timeout' }])(
+    'may still happen if one attempt ended with %j before the refusals',
+    async (first) => {
+      const replies: (Body | null)[] = [first];
+      const request: Transport['request'] = async (to, body) => {
+        if (body.type === 'members') return transport.request(to, body);
+        replies.push({ type: 'error', code: 11, text: 'no leader' });
+        return replies.shift() ?? null;
+      };
+      const removal = changeMembers({ ...transport, request }, { remove: ['n3'] }, { deadlineMs: 2000 });
+      await expect(removal).rejects.toThrow(/\(no leader\); the change may still happen$/);
+    },
+  );
 
   it('fails at once when it is cancelled', async () => {
     const stop = new AbortController();
