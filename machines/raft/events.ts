@@ -6,6 +6,7 @@ import type {
   ForwardedOutcome,
   LoggedOperation,
   Outcome,
+  RecoveryOperation,
   UnloggedOperation,
 } from '../operations.ts';
 import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, StateItem } from './types.ts';
@@ -46,7 +47,7 @@ export type Entry = {
   /** The term of the leader that created it. */
   readonly term: number;
   /** The operation to apply; null for the no-op with which a leader begins its term. */
-  readonly op: LoggedOperation | MembershipOperation | CommitOperation | null;
+  readonly op: LoggedOperation | MembershipOperation | CommitOperation | RecoveryOperation | null;
   /** Null for entries of the leader itself. */
   readonly origin: Origin | null;
   /** The number of the request at its origin, from 1. Without an origin 0, or a random number in the first entry. */

@@ -1,10 +1,13 @@
 import type { Workload } from '../../machines/operations.ts';
+import type { RestoredState } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import { isQuorum, membershipOf } from '../../machines/raft/membership.ts';
 import type { Membership } from '../../machines/raft/types.ts';
+import { wallMs } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { hashMembers, withRandomPart } from '../replica/cluster-identity.ts';
 import { directoryStorage, isStorageError } from '../replica/open-disk.ts';
+import { planRecovery } from '../replica/raft/disaster-recovery.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { inWords, UsageError } from '../util/usage.ts';
@@ -138,19 +141,18 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
     const workload = (superblock.counters.workload ?? 'lin-kv') as Workload;
     const storage = await directoryStorage(directory, workload, () => {});
     try {
-      const { disk } = await new Promise<OpenedDisk>((resolve, reject) => {
+      const { disk, restored } = await new Promise<OpenedDisk>((resolve, reject) => {
         storage.open(name, superblock.identity.cluster, (result) => {
           if ('disk' in result) resolve(result);
           else reject(new Error('refusal' in result ? result.refusal : result.text));
         });
       });
       const term = superblock.term + 1;
-      const op = { type: 'members', membership: membershipOf([name]) } as const;
-      const entry: Entry = { term, op, origin: null, number: 0, bytes: 100 };
+      const entries = listFirstEntries(name, term, restored.raft as RestoredState);
       disk.write({
         type: 'persist',
         hardState: { term, votedFor: name },
-        log: { from: superblock.last + 1, entries: [entry] },
+        log: { from: superblock.last + 1, entries },
         cluster: withRandomPart(hashMembers(superblock.identity.cluster), 1 + freshSeed()),
       });
       const failure = await new Promise<{ readonly text: string } | null>((done) => disk.sync(done));
@@ -163,6 +165,18 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
     if (isStorageError(error)) throw new UsageError(`${directory}: ${error.fault}`, error.advice);
     throw new UsageError(`${directory} cannot be written: ${message}`, 'fix that, and repeat the command');
   }
+}
+
+function listFirstEntries(name: string, term: number, { entries, base, checkpoint }: RestoredState): Entry[] {
+  const unconfirmed = entries.slice((checkpoint?.index ?? 0) - base.index);
+  const members = { type: 'members', membership: membershipOf([name]) } as const;
+  return [...planRecovery(unconfirmed, wallMs()), members].map((op) => ({
+    term,
+    op,
+    origin: null,
+    number: 0,
+    bytes: 100 + JSON.stringify(op).length,
+  }));
 }
 
 function nextSteps({ name, directory }: Survivor): string {

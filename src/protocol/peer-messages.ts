@@ -177,7 +177,13 @@ function isQueuedRead(value: unknown, src: string): boolean {
 function isEntryOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'commit') return isActorChange(value);
+  if (value.type === 'recovery') return isRecoveryOperation(value);
   return value.type === 'members' ? isMembership(value.membership) : isLoggedOperation(value);
+}
+
+function isRecoveryOperation({ action, wallMs, name }: Fields): boolean {
+  if (action === 'skip') return isCount(wallMs);
+  return (action === 'renumberKey' || action === 'renumberActor') && isText(name);
 }
 
 function isMembership(value: unknown): boolean {

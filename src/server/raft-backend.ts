@@ -10,7 +10,7 @@ import type { OpenBackend } from './http/route-context.ts';
 import { ENVELOPE_BYTES } from './http/route-helpers.ts';
 import { addActorRoutes } from './routes/actor-routes.ts';
 import { addBackupRoutes } from './routes/backup-routes.ts';
-import { addKeyRoutes, catchUp, latestIndex, prepareStream } from './routes/key-routes.ts';
+import { addKeyRoutes, awaitReadable, CATCH_UP_MS, prepareStream } from './routes/key-routes.ts';
 import { addRaftMetrics } from './routes/metrics.ts';
 import { addOperatorRoutes } from './routes/operator-routes.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
@@ -50,29 +50,30 @@ export function raftBackend(node: ServedNode): OpenBackend {
 function createBackupStore(node: ServedNode): BackupStore {
   return {
     async backup(send) {
-      await catchUp(node, await latestIndex(node));
+      await awaitReadable(node, null);
       const { index, items } = node.snapshot();
       await send({ cluster: node.invitation().cluster, index }, backupPages(items)).finally(() =>
         items.close(),
       );
     },
-    restore: (op, bytes) => node.request(op, bytes),
+    async restore(op, bytes) {
+      const answer = await node.request(op, bytes);
+      // A follower refuses clients until it has applied the end of the restore itself.
+      if (op.action === 'end' && answer.index !== null) await node.reaches(answer.index, CATCH_UP_MS);
+      return answer;
+    },
   };
 }
 
 function createActorService(node: ServedNode, streams: ChangeStreams): ActorService {
   const { actors } = node;
-  /**
-   * Waits until this node has applied the log up to index `seen`. If `seen` is null, waits for all committed entries.
-   */
-  const reach = async (seen: number | null) => catchUp(node, seen ?? (await latestIndex(node)));
   const revision = () => node.status().revision;
   return {
     types: actors.types,
     executor: node.executor,
     request: (op, bytes) => node.request(op, bytes),
     async read(actor, id, seen) {
-      if (seen !== null) await catchUp(node, seen);
+      if (seen !== null) await awaitReadable(node, seen);
       // The local read returns null if the actor must first be migrated to another version of its machine. Only the
       // leader can migrate it, so the read is then sent to the leader.
       const outcome = seen === null ? null : actors.readActor(actor, id);
@@ -80,7 +81,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);
     },
     async history(type, id, { after, limit }, seen) {
-      await reach(seen);
+      await awaitReadable(node, seen);
       const found = actors.history(type, id, after);
       if (found === null) return null;
       const page = takePage(
@@ -91,14 +92,14 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return { ...page, isTruncated: found.isTruncated, index: revision() };
     },
     async list(type, filter, { after, limit, withRows }, seen) {
-      await reach(seen);
+      await awaitReadable(node, seen);
       const all = actors.list(type, filter, after, limit + 1);
       const page = takePage(all, limit, ({ row }) => (withRows ? row.view.length + row.details.length : 0));
       const items = withRows ? page.items : page.items.map((item) => ({ ...item, row: null }));
       return { ...page, items, index: revision() };
     },
     async counts(type, filter, seen) {
-      await reach(seen);
+      await awaitReadable(node, seen);
       const { beforeMs } = filter;
       const groups =
         beforeMs === undefined
@@ -107,13 +108,13 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return { groups, index: revision() };
     },
     async messages(after, limit) {
-      await reach(null);
+      await awaitReadable(node, null);
       return { ...takePage(actors.messages(after), limit, ({ event }) => event.length), index: revision() };
     },
     watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),
     async findDeletion(type, id, after) {
       const name = nameOf(type, id);
-      await reach(null);
+      await awaitReadable(node, null);
       // If the stored history goes back to `after`, there was no deletion since. Otherwise search the recent changes.
       if (actors.past(name, after) !== null) return 0;
       return [...streams.recent(name, after)].findLast(({ value }) => isDeletion(value ?? ''))?.index ?? 0;

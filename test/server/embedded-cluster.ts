@@ -2,12 +2,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
+import type { AnyStateMachine } from 'xstate';
+import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { freePorts } from '../support/served-cluster.ts';
 import { codeOf } from './in-process.ts';
+import { type Answer, askPlainly } from './plain-request.ts';
 
 /**
  * Nodes of `actorum serve` in the process of the test, until its end. They have real ports and data directories, and
@@ -21,6 +24,7 @@ export class EmbeddedCluster {
   readonly #httpPorts = new Map<string, number>();
   readonly #logs = new Map<string, string>();
   #members = '';
+  #machines: readonly AnyStateMachine[] = [];
 
   /** Starts a cluster of these nodes, and waits until all of them are ready. */
   static async start(ids: readonly string[], ...options: readonly string[]): Promise<EmbeddedCluster> {
@@ -31,8 +35,12 @@ export class EmbeddedCluster {
   }
 
   /** Finds addresses for these nodes, and starts none. */
-  static async plan(ids: readonly string[]): Promise<EmbeddedCluster> {
+  static async plan(
+    ids: readonly string[],
+    machines: readonly AnyStateMachine[] = [],
+  ): Promise<EmbeddedCluster> {
     const cluster = new EmbeddedCluster();
+    cluster.#machines = machines;
     onTestFinished(() => cluster.#end());
     const ports = await freePorts(2 * ids.length);
     cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
@@ -42,6 +50,10 @@ export class EmbeddedCluster {
 
   url(id: string): string {
     return `http://127.0.0.1:${this.#httpPorts.get(id)}`;
+  }
+
+  ask(id: string, method: string, path: string, body?: unknown, headers = {}): Promise<Answer> {
+    return askPlainly(this.url(id) + path, method, JSON.stringify(body), headers);
   }
 
   /** The port at which the other nodes reach a first member. */
@@ -61,7 +73,13 @@ export class EmbeddedCluster {
     const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', dataDir];
     const checked = readServeOptions([...own, ...arrival, ...options], {});
     const log = createLogger('info', (line) => this.#logs.set(id, this.log(id) + line));
-    const serving = checked && (await serve(checked, codeOf(), log));
+    const serving =
+      checked &&
+      (await serve(
+        checked,
+        codeOf(new ActorTypes(this.#machines.map((machine) => ({ name: machine.id, machine })))),
+        log,
+      ));
     if (serving === null) throw new Error(`${id} has not started:\n${this.log(id)}`);
     serving.failures.subscribe((text) => log.error(text));
     this.#nodes.set(id, serving);

@@ -99,6 +99,7 @@ export class MemoryNode implements ServedNode {
       revision: this.index,
       restoredAt: 0,
       isRestoring: false,
+      readObstacle: null,
       isRecovering: false,
       match: { n1: this.index },
       failure: null,

@@ -7,7 +7,7 @@ import { makeFastFolder } from '../support/fast-folder.ts';
 import { SOAK } from '../support/more.ts';
 import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
-import { readText, sendPlainly } from './plain-request.ts';
+import { type Answer, askPlainly } from './plain-request.ts';
 
 /** Whether test/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
@@ -18,9 +18,6 @@ export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'a
   const { store, storeSchema } = await newSchema();
   return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
 }
-
-// biome-ignore lint/suspicious/noExplicitAny: tests compare the body
-type Answer = { readonly status: number; readonly body: any };
 
 export type OwnNodes = {
   readonly client: Cluster;
@@ -78,16 +75,8 @@ export async function ownNodes(
     giveBack?.();
     rmSync(directory, { recursive: true, force: true });
   });
-  const ask: OwnNodes['ask'] = async (method, path, body, headers = {}) => {
-    const text = typeof body === 'string' ? body : JSON.stringify(body);
-    // A connection of the pool would be one to an earlier start.
-    const answer = await sendPlainly(urls[0] + path, {
-      method,
-      body: text,
-      headers: { connection: 'close', ...headers },
-    });
-    return { status: answer.statusCode, body: JSON.parse(await readText(answer)) };
-  };
+  const ask: OwnNodes['ask'] = (method, path, body, headers = {}) =>
+    askPlainly(urls[0] + path, method, typeof body === 'string' ? body : JSON.stringify(body), headers);
   return {
     client,
     urls,

@@ -44,3 +44,17 @@ export function readText(answer: IncomingMessage, isEnough = (_text: string) => 
       .on('error', reject);
   });
 }
+
+// biome-ignore lint/suspicious/noExplicitAny: tests compare the body
+export type Answer = { readonly status: number; readonly body: any };
+
+/** Sends a request on a new connection, because one of the pool may be to an earlier start of the node. */
+export async function askPlainly(
+  url: string,
+  method: string,
+  body: string,
+  headers: Record<string, string>,
+): Promise<Answer> {
+  const answer = await sendPlainly(url, { method, body, headers: { connection: 'close', ...headers } });
+  return { status: answer.statusCode, body: JSON.parse(await readText(answer)) };
+}

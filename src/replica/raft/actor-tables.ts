@@ -196,6 +196,12 @@ export class ActorTables {
     return { ...rest, row: written.row, viewDelta: written.viewDelta };
   }
 
+  /** Gives an actor a new index without a step, so that no earlier ETag matches it. */
+  renumber(name: string, revision: number): void {
+    const actor = this.#readForChange(name);
+    if (actor !== null) this.#put(name, actor, { ...actor, index: revision });
+  }
+
   /** Imports one record from a backup. */
   load(record: ActorRecord): void {
     const { index } = record;
@@ -331,7 +337,7 @@ export class ActorTables {
     const deleted = () => items.get<readonly [number]>(deletionName(name))?.[0] ?? 0;
     return {
       isComplete: (previous || deleted()) <= after,
-      isTruncated: previous > after,
+      isTruncated: low === firstStep && previous > after,
       *steps() {
         for (let number = low; number < nextStep; number += 1)
           yield decodeStepItem(items, name, readStep(number));

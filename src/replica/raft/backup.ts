@@ -63,7 +63,7 @@ export type RestoreStatus = {
   readonly parts: number;
   /** The revision at which the restore began. */
   readonly began: number;
-  /** The revision at which the last successful restore ended. Lower revisions come from the backed-up cluster. */
+  /** The revision at which the last restore or recovery ended. Lower revisions come from an earlier cluster. */
   readonly floor: number;
   /** While aborting: the name of the last item that was cleaned up. The next `abort` operation resumes after it. */
   readonly after: string | null;
@@ -82,6 +82,28 @@ export const RESTORING = {
 
 export function readRestoreStatus(items: StateItems): RestoreStatus {
   return items.get<readonly [number, RestoreStatus]>(RESTORE)?.[1] ?? NEVER;
+}
+
+const INDEX_GAP = 2 ** 32;
+
+/**
+ * Chooses the index at which a cluster continues after a restore or a recovery. Its data ends at the index `used`, but
+ * earlier clusters may have gone on from there, or from the same backup, and have left no record of it.
+ *
+ * Normally the result is the time in microseconds: a cluster uses fewer than one index per microsecond, so no earlier
+ * one has reached this number. If the time is not above `used`, the result is at least `used + INDEX_GAP`. The SQL
+ * function `join_cluster` of the PostgreSQL store applies the same rule.
+ */
+export function chooseUnusedIndex(used: number, wallMs: number): number {
+  const clock = Math.min(Math.floor(wallMs) * 1000, 2 ** 52);
+  return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
+}
+
+/** Raises the current revision to an unused one, as the end of a restore does. */
+export function skipRevisions(items: StateItems, revision: number, wallMs: number): void {
+  const status = readRestoreStatus(items);
+  const floor = chooseUnusedIndex(revision, wallMs);
+  items.set(RESTORE, [revision, { ...status, floor, offset: status.offset + floor - revision }]);
 }
 
 /**

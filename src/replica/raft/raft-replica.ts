@@ -12,7 +12,7 @@ import type {
 } from '../../../machines/raft/events.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
-import { isMember, membershipOf } from '../../../machines/raft/membership.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
 import { impossibility } from '../../../machines/raft/message-validation.ts';
 import { markForwarded } from '../../../machines/raft/reads.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
@@ -25,6 +25,7 @@ import type { ReplicaOptions, Streams } from '../replica.ts';
 import { AppliedState, type SentSnapshot } from './applied-state.ts';
 import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
+import { ReadGate } from './read-gate.ts';
 import { Readers, type ReadRequest, Sessions } from './readers.ts';
 import { Requests, type RequestsHost } from './requests.ts';
 import { unlessDamaged } from './state-items.ts';
@@ -49,6 +50,7 @@ export class RaftReplica {
   }>();
   readonly state: ReplicatedState;
   readonly sessions: Sessions;
+  readonly readGate: ReadGate;
   readonly readers: Readers;
   readonly requests: Requests;
   readonly #id: string;
@@ -93,6 +95,7 @@ export class RaftReplica {
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#core.fail(failure),
     });
+    this.readGate = new ReadGate(this.state, () => this.raft.snapshot.context);
     this.readers = new Readers(
       {
         id,
@@ -102,7 +105,7 @@ export class RaftReplica {
         nowMs: () => this.#nowMs(),
         appliedIndex: () => this.state.revision,
         leads: () => this.raft.snapshot.matches('leader'),
-        isMember: () => isMember(this.raft.snapshot.context.membership, id),
+        obstacle: () => this.readGate.obstacle,
         serve: (key) => unlessDamaged(() => this.state.serve(key)),
         redirect: (submission) => this.#redirects.push(submission),
         endTurn: () => this.endTurn(),
@@ -184,9 +187,8 @@ export class RaftReplica {
     const { client, op } = request;
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
     // The session's token tells how much the client has seen. A restart loses all sessions, so afterwards a missing
-    // session does not prove that the client has seen nothing. A recovering node may have restarted, too.
-    const hasAllSessions = !this.#hasEarlierIncarnation && !isRecovering(this.raft.snapshot.context);
-    const isTokenComplete = hasAllSessions || this.sessions.knows(client);
+    // session does not prove that the client has seen nothing.
+    const isTokenComplete = !this.#hasEarlierIncarnation || this.sessions.knows(client);
     this.readers.begin(request, this.sessions.tokenOf(client), isTokenComplete);
   }
 
@@ -297,8 +299,12 @@ export class RaftReplica {
     if (message.type === 'admin.request') return this.#core.tell(adminEventOf(message));
     if (message.type === 'forward.response') return this.requests.takeResponse(message, this.#nowMs());
     const reason = impossibility(this.raft.snapshot.context, message);
-    if (reason === null) this.#core.receive(message);
-    else emit(this.#streams.notices, impossibleNotice(message, reason));
+    if (reason !== null) return emit(this.#streams.notices, impossibleNotice(message, reason));
+    this.#core.receive(message);
+    if (message.type !== 'append.request') return;
+    const wasClosed = this.readGate.obstacle !== null;
+    this.readGate.followLeader(message);
+    if (wasClosed) this.readers.advance(this.state.revision);
   }
 
   /**
@@ -353,7 +359,8 @@ export class RaftReplica {
       case 'recovery':
         return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));
       case 'leader.changed':
-        if (effect.leader !== this.#id) this.#state.endAllChunks();
+        if (effect.leader === this.#id) this.readGate.followLeader({ term: effect.term, commitIndex: 0 });
+        else this.#state.endAllChunks();
         this.requests.changeLeader(effect.leader, effect.term, this.#nowMs());
         if (isRecovering(this.raft.snapshot.context)) this.#hasEarlierIncarnation ||= effect.leader !== null;
         for (const notice of lossNotices(this.raft.snapshot.context)) emit(this.#streams.notices, notice);

@@ -14,6 +14,7 @@ import { type SessionEvent, sessionMachine } from '../../../machines/session/ses
 import { type ActorStep, ChartActor, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
+import { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
 
 const sessionStepper = createStepper(sessionMachine);
 const fresh = sessionStepper.start(undefined).snapshot;
@@ -113,6 +114,9 @@ export class Sessions {
   }
 }
 
+/** The applied index that a read sees while the `ReadGate` is closed. The read waits, and then goes to the leader. */
+const BELOW_EVERY_TOKEN = -1;
+
 const stepper = createStepper(rywReadMachine);
 
 /**
@@ -146,8 +150,8 @@ type ReadersHost = {
   nowMs(): number;
   appliedIndex(): number;
   leads(): boolean;
-  /** Reports whether this node is a member of the cluster. A non-member's state may be empty or stale. */
-  isMember(): boolean;
+  /** Why this node may not serve reads from its own state now; null if it may. */
+  obstacle(): ReadObstacle | null;
   /**
    * Reads a key from the local state. Returns null if the data on disk is corrupt. In that case, `Readers.fail` has
    * already sent the client an error.
@@ -186,9 +190,8 @@ export class Readers {
    */
   begin(request: ReadRequest, token: number, remembers: boolean): void {
     const { id, waitMs, maxReaders } = this.#host;
-    if (!this.#host.isMember()) {
-      return this.#refuse(request, `${id} is no member of the cluster; add it, or ask another node`);
-    }
+    const obstacle = this.#host.obstacle();
+    if (obstacle === 'notMember') return this.#refuse(request, `${id} ${READ_REFUSALS.notMember}`);
     if (this.#waiting.size >= maxReaders) {
       const text = `${maxReaders} reads are waiting at this node already; try again later, or ask another node`;
       return this.#refuse(request, text);
@@ -207,9 +210,10 @@ export class Readers {
         preferFollower,
         sinceMs: this.#host.nowMs(),
         waitMs,
-        appliedIndex: this.#host.appliedIndex(),
+        appliedIndex: obstacle === null ? this.#host.appliedIndex() : BELOW_EVERY_TOKEN,
         leads: this.#host.leads(),
-        remembers,
+        // A recovery can take minutes, so the read goes to the leader without waiting.
+        remembers: remembers && obstacle !== 'recovering',
         outcome: null,
         waitedMs: 0,
       }),
@@ -222,6 +226,7 @@ export class Readers {
    * one.
    */
   advance(index: number): void {
+    if (this.#waiting.size === 0 || this.#host.obstacle() !== null) return;
     for (const [number, { actor }] of this.#waiting) {
       if (actor.snapshot.context.token > index) continue;
       this.#tell(number, { type: 'applied', index, nowMs: this.#host.nowMs() });

@@ -32,6 +32,7 @@ import {
 } from '../register-type.ts';
 import { ActorTables, type AppliedChange } from './actor-tables.ts';
 import { applyRestore, RESTORING, type RestoreStatus, readRestoreStatus } from './backup.ts';
+import { applyRecovery } from './disaster-recovery.ts';
 import { IdempotencyRecords } from './idempotency.ts';
 import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { Origins } from './origins.ts';
@@ -122,8 +123,8 @@ export class ReplicatedState {
   }
 
   /**
-   * The applied index as clients see it, in ETags, tokens and streams. It equals `appliedIndex` until a backup is
-   * restored. A restore raises the revision above every revision used by the cluster that was backed up.
+   * The applied index as clients see it, in ETags, tokens and streams. It equals `appliedIndex` until a restore
+   * or a recovery, which raises it above every revision that an earlier cluster has used.
    */
   get revision(): number {
     return this.#appliedIndex + this.#restore.offset;
@@ -165,6 +166,11 @@ export class ReplicatedState {
       }
       this.#appliedIndex += 1;
       if (op?.type === 'members') this.#membership = op.membership;
+      if (op?.type === 'recovery') {
+        applyRecovery(this.items, this.tables, op, this.revision);
+        this.#restore = readRestoreStatus(this.items);
+        continue;
+      }
       // Skip actor commits during a restore. The actor runtime stopped when the restore began, so no client has seen
       // their results.
       if (op?.type === 'commit' && !this.isRestoring) this.#commit(op, term);
@@ -207,9 +213,8 @@ export class ReplicatedState {
     return this.actors.read(op, { origin, number, index: this.revision, room: bytes });
   }
 
-  /** Returns the local value of a key. The caller must check that this node is sufficiently up to date. */
+  /** Returns the local value of a key. The caller must check the `ReadGate` and the session's token. */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> {
-    if (this.isRestoring) return { type: 'read_ok', value: null };
     const outcome = this.#perform({ type: 'read', key });
     invariant(outcome.type === 'read_ok', 'a register answers a read with a value', () => outcome);
     return outcome;

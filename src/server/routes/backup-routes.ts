@@ -7,6 +7,7 @@ import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts'
 import { wallMs, yieldToEventLoop } from '../../host/clock.ts';
 import { isRestoreOperation } from '../../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../../protocol/values.ts';
+import { chooseUnusedIndex } from '../../replica/raft/backup.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
 import { formatBackup } from './backup-file.ts';
@@ -25,7 +26,6 @@ const IDLE_MS = 60_000;
  * enough for the largest possible actor as escaped JSON.
  */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
-const INDEX_GAP = 2 ** 32;
 
 export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
   const { authorize } = routes;
@@ -92,22 +92,10 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
   );
 }
 
-/**
- * Chooses the log index at which a restored cluster continues. The new cluster must not reuse any index of the old one,
- * which may have kept running after the backup was taken at index `used`.
- * Normally the result is the current time in microseconds: a cluster uses fewer than one index per microsecond, so no
- * earlier cluster has reached this number. If the time is not above `used`, the result is at least `used + INDEX_GAP`.
- * `join_cluster` in stores/postgres/schema.ts applies the same rule.
- */
-function chooseRestoreIndex(used: number): number {
-  const clock = Math.min(Math.floor(wallMs()) * 1000, 2 ** 52);
-  return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
-}
-
 function parseRestore(text: string): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
   const { id, action, part, records, parts, index } = isFields(body) ? body : {};
-  const floor = isCount(index) ? chooseRestoreIndex(index) : null;
+  const floor = isCount(index) ? chooseUnusedIndex(index, wallMs()) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;

@@ -16,6 +16,7 @@ import {
 } from '../../actors/model/errors.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
+import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { ChangeStreams, Watched } from '../http/change-streams.ts';
 import {
@@ -46,7 +47,7 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 
 const PREFIX = '/kv/';
 /** How long a request waits for this node to apply the log index that it needs. After that, it gets 503. */
-const CATCH_UP_MS = 5_000;
+export const CATCH_UP_MS = 5_000;
 
 export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
   const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
@@ -172,10 +173,7 @@ async function list(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const { limit, after } = parsePage(request);
-  await catchUp(
-    node,
-    parseIndex(request.headers['actorum-index'], 'Actorum-Index') ?? (await latestIndex(node)),
-  );
+  await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
   function* texts() {
     for (const { key, value, index } of node.list(prefix, after, limit + 1))
       yield { key, text: JSON.stringify({ key, value, index }) };
@@ -204,7 +202,7 @@ export async function prepareStream(
 ): Promise<PreparedStream> {
   // Do a linearizable read first, which fails if this node is partitioned from the cluster. Otherwise such a node would
   // open a stream that never delivers a change or an error.
-  const latest = await latestIndex(node);
+  const latest = await awaitReadable(node, null);
   const index = after ?? latest;
   await catchUp(node, index);
   if (streams.isClosed) throw unavailable('this node is shutting down');
@@ -212,8 +210,25 @@ export async function prepareStream(
   return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
 }
 
+/**
+ * Waits until a request may read this node's own state. Every route calls it before such a read.
+ * @param seen the token of the client's session, or null for a linearizable read
+ * @returns the index that the node had to reach
+ * @throws HttpError 503 if the client should ask another node, or ask again later
+ */
+export async function awaitReadable(node: ServedNode, seen: number | null): Promise<number> {
+  const { readObstacle } = node.status();
+  // These can last long, and another node answers a session at once.
+  if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
+    throw unavailable(`${node.id} ${READ_REFUSALS[readObstacle]}`);
+  const needsLeader = seen === null || readObstacle === 'starting';
+  const index = Math.max(seen ?? 0, needsLeader ? await latestIndex(node) : 0);
+  await catchUp(node, index);
+  return index;
+}
+
 /** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */
-export async function latestIndex(node: ServedNode): Promise<number> {
+async function latestIndex(node: ServedNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return index;
@@ -223,7 +238,7 @@ export async function latestIndex(node: ServedNode): Promise<number> {
  * Waits until this node has applied the log up to `index`.
  * @throws HttpError 503 on timeout, or while a backup is being restored
  */
-export async function catchUp(node: ServedNode, index: number): Promise<void> {
+async function catchUp(node: ServedNode, index: number): Promise<void> {
   if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
     throw unavailable(`this node has not reached index ${index} yet`);
   if (node.status().isRestoring) throw failure(RESTORING);

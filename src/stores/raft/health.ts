@@ -76,6 +76,8 @@ const REPORT = v.object({
 type Report = v.InferOutput<typeof REPORT>;
 const MESSAGE = v.object({ report: REPORT });
 const MESSAGE_START = '{"report":';
+/** The answer to a report from a node that is no member. The leader's log no longer reaches such a node. */
+const NOT_A_MEMBER = `${MESSAGE_START}"not a member"}`;
 
 /** The interval between two calls of `HealthMonitor.tick`. */
 export const REPORT_MS = 1000;
@@ -149,9 +151,19 @@ export class HealthMonitor {
   /** Extracts and stores the health reports from a peer's incoming lines, and returns the remaining lines. */
   takeReports(lines: readonly Line[], from: string): readonly Line[] {
     if (!lines.some(isReport)) return lines;
-    const message = v.safeParse(MESSAGE, parseJson(lines.findLast(isReport)?.text ?? ''));
-    if (message.success) this.#reports.set(from, { report: message.output.report, heardMs: monotonicMs() });
+    this.#takeReport(lines.findLast(isReport)?.text ?? '', from);
     return lines.filter((line) => !isReport(line));
+  }
+
+  #takeReport(text: string, from: string): void {
+    const { replica, transport } = this.#host;
+    if (text === NOT_A_MEMBER) return replica.readGate.markRemoved();
+    const message = v.safeParse(MESSAGE, parseJson(text));
+    if (!message.success) return;
+    this.#reports.set(from, { report: message.output.report, heardMs: monotonicMs() });
+    const { leader, peers } = replica.raft.snapshot.context;
+    const knowsMembers = leader !== null && replica.readGate.obstacle === null;
+    if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);
   }
 
   describe(): ClusterHealth {

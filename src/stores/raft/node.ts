@@ -276,6 +276,7 @@ export class ClusterNode implements NodeCore {
       revision: state.revision,
       restoredAt: state.restoreStatus.floor,
       isRestoring: state.isRestoring,
+      readObstacle: this.replica.readGate.obstacle,
       isRecovering: isRecovering(context),
       failure: this.failure,
     };

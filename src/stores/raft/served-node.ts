@@ -6,6 +6,7 @@ import type { Answer } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { Notice } from '../../protocol/notice.ts';
+import type { ReadObstacle } from '../../replica/raft/read-gate.ts';
 import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
@@ -40,12 +41,14 @@ export type NodeStatus = {
    */
   readonly revision: number;
   /**
-   * The revision at which the latest backup restore finished, or 0 if there was none. Lower revisions come from the
-   * cluster that was backed up.
+   * The revision at which the latest restore or recovery finished, or 0 if there was none. Lower revisions come from
+   * an earlier cluster.
    */
   readonly restoredAt: number;
   /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
+  /** Why the node may not answer reads without asking the leader; null if it may. */
+  readonly readObstacle: ReadObstacle | null;
   /** True while the node may not vote, because it may have lost log entries (decision 0029). */
   readonly isRecovering: boolean;
   /**

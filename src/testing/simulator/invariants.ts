@@ -3,7 +3,8 @@ import { canonical, type Json } from '../../../machines/json.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { entryAt, type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
-import { isSoleVoter } from '../../../machines/raft/membership.ts';
+import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
+import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import type { WorkloadHandler } from '../../replica/handler.ts';
 import { Reference } from './reference.ts';
@@ -40,6 +41,8 @@ export class Invariants {
   /** Every entry that was ever in a log, by its index: one for each term, with the term before it. */
   readonly #entries = new Map<number, Seen[]>();
   readonly #membership = new MembershipInvariants();
+  /** The lowest index and term of a state from which each node may serve reads, as of its latest start. */
+  readonly #readable = new Map<string, { readonly index: number; readonly term: number }>();
   /** The number of comparisons. Zero would mean that nothing was checked. */
   checks = 0;
   /** How often a node got its state from a checkpoint, its own or another node's. */
@@ -94,6 +97,8 @@ export class Invariants {
     if (before !== undefined && isSameView(before, view)) return;
     const { log, commitIndex, term, memberships, snapshots } = context;
     const known = before?.context;
+    if (before === undefined)
+      this.#readable.set(name, { index: isRecovering(context) ? this.committedCount : 0, term });
     // Committed entries come first, because all others are compared with them.
     this.#checkApplied(name, before, view);
     if (isLeader && !(before?.isLeader && known?.term === term)) this.#checkLeader(name, context);
@@ -119,6 +124,24 @@ export class Invariants {
     this.check(name, view);
     this.checks += 1;
     this.#reference.checkState(name, view.appliedIndex, view.values());
+  }
+
+  /**
+   * Checks a node that serves a read from its own state. The history cannot show this fault, because a session without
+   * a token may see any state, even the empty one.
+   */
+  checkLocalRead(name: string, view: RaftView): void {
+    this.check(name, view);
+    this.checks += 1;
+    const { appliedIndex, context } = view;
+    const { index = 0, term = 0 } = this.#readable.get(name) ?? {};
+    const applied = this.#reference.entryAt(appliedIndex);
+    const hasCaughtUp = applied !== undefined && applied.term >= term && appliedIndex >= index;
+    invariant(
+      hasCaughtUp && isMember(context.membership, name),
+      'only a member that has caught up since its start serves reads from its own state',
+      () => ({ name, appliedIndex, needs: { index, term }, membership: context.membership }),
+    );
   }
 
   #checkLeader(name: string, { term, log, membership }: RaftContext): void {

@@ -206,6 +206,10 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
+    const isLocalRead =
+      step.actor.startsWith('ryw-read') && step.effects.some(({ type }) => type === 'serve');
+    if (isLocalRead && host.raft !== null)
+      this.#invariants.checkLocalRead(host.name, viewOf(host, host.raft));
     if (step.actor !== 'raft') return;
     const snapshot = step.snapshot as RaftSnapshot;
     const { context } = snapshot;

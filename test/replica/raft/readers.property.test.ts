@@ -27,7 +27,7 @@ function node(maxReaders: number) {
       nowMs: () => state.nowMs,
       appliedIndex: () => state.applied,
       leads: () => state.leads,
-      isMember: () => true,
+      obstacle: () => null,
       serve: () => ({ type: 'read_ok', value: state.applied }),
       redirect: (submission) => void redirects.push(submission),
       endTurn: () => {},

@@ -1,0 +1,74 @@
+import type { RaftContext } from '../../../machines/raft/context.ts';
+import { termAt } from '../../../machines/raft/log.ts';
+import { isMember } from '../../../machines/raft/membership.ts';
+import { isRecovering } from '../../../machines/raft/recovery.ts';
+import type { ReplicatedState } from './state-machine.ts';
+
+/** Why a node may not answer reads from its own state. */
+export type ReadObstacle =
+  /** It was removed, or is not added yet. */
+  | 'notMember'
+  /** It has started with an empty disk, and is receiving the data. */
+  | 'recovering'
+  /** It has not caught up since it started. Until then it has only the state of its last checkpoint. */
+  | 'starting'
+  /** The cluster has loaded a part of a backup. */
+  | 'restoring';
+
+/** The errors for the obstacles that are not worth waiting for. Each text follows the name of the node. */
+export const READ_REFUSALS = {
+  notMember: 'is no member of the cluster; add it, or ask another node',
+  recovering: 'is still receiving the data of the cluster; ask another node',
+} as const;
+
+/** The term of a leader, and its commit index. */
+type Position = { readonly term: number; readonly commitIndex: number };
+
+/**
+ * Decides whether a node may answer reads without asking the leader. A session's token alone does not decide that: a
+ * new session has the token 0, which an empty node has applied, too.
+ *
+ * The gate opens when the node has caught up with a leader once. It stays open during elections and partitions.
+ */
+export class ReadGate {
+  readonly #state: ReplicatedState;
+  readonly #context: () => RaftContext;
+  /** What the node must have applied. It is fixed at the first contact, so that further writes cannot postpone it. */
+  #target: Position | 'unknown' | 'removed' = 'unknown';
+
+  constructor(state: ReplicatedState, context: () => RaftContext) {
+    this.#state = state;
+    this.#context = context;
+  }
+
+  /** Null if the gate is open. */
+  get obstacle(): ReadObstacle | null {
+    const context = this.#context();
+    const target = this.#target;
+    if (target === 'removed' || !isMember(context.membership, context.settings.id)) return 'notMember';
+    if (isRecovering(context)) return 'recovering';
+    if (target === 'unknown' || !this.#hasApplied(target)) return 'starting';
+    return this.#state.isRestoring ? 'restoring' : null;
+  }
+
+  /** Call it after Raft has handled a leader's `append.request`, and when this node is elected. */
+  followLeader({ term, commitIndex }: Position): void {
+    const context = this.#context();
+    if (term !== context.term) return;
+    if (isRecovering(context) || !isMember(context.membership, context.settings.id)) this.#target = 'unknown';
+    else if (typeof this.#target === 'string') this.#target = { term, commitIndex };
+  }
+
+  /** Closes the gate until a leader calls again. A node that has missed its removal cannot learn of it from its log. */
+  markRemoved(): void {
+    if (this.#context().leader === null) this.#target = 'removed';
+  }
+
+  #hasApplied({ term, commitIndex }: Position): boolean {
+    const { log } = this.#context();
+    const { appliedIndex } = this.#state;
+    if (appliedIndex < commitIndex || appliedIndex < log.base.index) return false;
+    // A new leader's commit index may be far behind until it has committed an entry of its own term (paper section 8).
+    return termAt(log, appliedIndex) >= term;
+  }
+}
