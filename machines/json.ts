@@ -65,6 +65,42 @@ export function parseJson(text: string): Json | undefined {
   }
 }
 
+declare const IS_JSON: unique symbol;
+
+/** Text that is valid JSON. Contexts and events travel in this form, so that nodes need not parse them. */
+export type JsonText = (string & { readonly [IS_JSON]: true }) | '{}' | '[]' | 'null';
+
+/** Takes the place of a text that is stored elsewhere, such as in a delta or in the history. */
+export const OMITTED = '' as JsonText;
+
+export function toJson(value: unknown): JsonText {
+  return JSON.stringify(value) as JsonText;
+}
+
+export function jsonList(items: readonly JsonText[]): JsonText {
+  return `[${items.join()}]` as JsonText;
+}
+
+/** The fields of an object, with values that need no encoding. Names must need no escapes. Undefined omits a field. */
+export type JsonFields = { readonly [name: string]: JsonText | number | boolean | undefined };
+
+/**
+ * Joins the fields of several objects without parsing them. A text must begin and end with its braces.
+ * @example jsonObject({ index: 7 }, toJson({ value: 'paid' }), { emitted: '[]' }) // {"index":7,"value":"paid","emitted":[]}
+ */
+export function jsonObject(...parts: readonly (JsonText | JsonFields)[]): JsonText {
+  const pieces: unknown[] = [];
+  for (const part of parts) {
+    if (typeof part !== 'string') {
+      for (const name in part) if (part[name] !== undefined) pieces.push(',', `"${name}":`, part[name]);
+    } else if (part !== '{}') pieces.push(',', part.slice(1, -1));
+  }
+  pieces[0] = '{';
+  pieces.push('}');
+  // Streams buffer many of these texts. In V8, `join` returns a flat string, whereas `+` builds a larger rope.
+  return pieces.join('') as JsonText;
+}
+
 /** A value as JSON for a message, with at most `length` characters. */
 export function excerpt(value: unknown, length = 300): string {
   const text = JSON.stringify(value) ?? 'nothing';
@@ -78,8 +114,8 @@ export function excerpt(value: unknown, length = 300): string {
 export const TYPES_MARK = '\t';
 
 /** JSON without its fields `$types`. */
-export function withoutTypes(text: string): string {
-  return text.includes(TYPES_MARK) ? text.replace(/\t[^\t]*\t/g, '') : text;
+export function withoutTypes<Text extends string>(text: Text): Text {
+  return text.includes(TYPES_MARK) ? (text.replace(/\t[^\t]*\t/g, '') as Text) : text;
 }
 
 /** Escapes the characters of an idempotency key that an HTTP header cannot carry. A second call changes nothing. */

@@ -1,5 +1,5 @@
 import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
-import type { Json } from './json.ts';
+import type { Json, JsonText } from './json.ts';
 import type { Membership } from './raft/types.ts';
 
 export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
@@ -303,22 +303,22 @@ export type Outcome =
   | {
       readonly type: 'send_ok';
       /** The actor after the step, as the JSON of an `ActorView`. */
-      readonly view: string;
+      readonly view: JsonText;
       /** The emitted events, as a JSON list. */
-      readonly emitted: string;
+      readonly emitted: JsonText;
       /** The request is a repetition whose first view is no longer known. `view` is the present one. */
       readonly isPresent?: true;
     }
   | {
       readonly type: 'look_ok';
       /** The JSON of an `ActorView`; null for an actor that does not exist. */
-      readonly view: string | null;
+      readonly view: JsonText | null;
       /** The types of events that it takes now. */
       readonly takes: readonly string[];
-      /** JSON fields that explain the state: since when it lasts, timers, invocations and the error. */
-      readonly details?: string;
-      /** JSON fields that list its dead letters; left out without any. An actor that does not exist can have some. */
-      readonly undelivered?: string;
+      /** A JSON object that explains the state: since when it lasts, timers, invocations and the error. */
+      readonly details?: JsonText;
+      /** A JSON object that lists its dead letters; left out without any. An actor that does not exist can have some. */
+      readonly undelivered?: JsonText;
       /** The index of its latest event; left out for an actor that does not exist. */
       readonly written?: number;
     }

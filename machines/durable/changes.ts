@@ -1,12 +1,12 @@
-import { canonical } from '../json.ts';
+import { type JsonText, lengthOf, OMITTED } from '../json.ts';
 import type { ActorView, IdempotencyKey, Outcome } from '../operations.ts';
 
 /** What the owner of durable actors commits to its store. A store only copies these data, and indexes each row's summary. */
 
 /** A durable actor with its children, between two steps. `src/actors/model/record.ts` describes the two texts. */
-export type ActorRow = {
+export type ActorRow = Listing & {
   /** What clients see, as JSON: `{"value", "context", "status", "output"}`. */
-  readonly view: string;
+  readonly view: JsonText;
   /** What the owner needs besides the view, as JSON: version, children and timers. Empty if there is none of these. */
   readonly details: string;
   /** When the next timer is due, in milliseconds since 1970; null without a timer. */
@@ -24,15 +24,18 @@ export type TextDelta = readonly [checksum: number, pieces: readonly DeltaPiece[
 /** How the texts of a row follow from those of the row before. Null stands for a text without a short delta. */
 export type RowDelta = { readonly view: TextDelta | null; readonly details: TextDelta | null };
 
+/** What stores index and lists show. The step computes it, so that no store looks into the texts of a row. */
+export type Listing = { readonly summary: ActorSummary; readonly fields: IndexedFields };
+
 /** What lists select actors by. `value` is the canonical JSON of the state value; `version` is empty without one. */
 export type ActorSummary = {
   readonly value: string;
   readonly status: ActorView['status'];
   readonly version: string;
-  /** Tells which code has computed the actor's indexed fields. See `src/actors/model/indexes.ts`. */
-  readonly stamp?: string;
+  /** Tells which code has computed the actor's indexed fields; empty without indexes. See `src/actors/model/indexes.ts`. */
+  readonly stamp: string;
   /** The actor is active, and one of its open invocations has failed and gets another attempt. */
-  readonly isRetrying?: boolean;
+  readonly isRetrying: boolean;
 };
 
 export type FieldValue = string | number | boolean | null;
@@ -41,12 +44,12 @@ export type IndexedFields = { readonly [name: string]: FieldValue };
 
 /** A step in the history of an actor. */
 export type StoredStep = {
-  /** The time, the cause and the event of the step, as JSON fields without braces. */
-  readonly cause: string;
+  /** The time, the cause and the event of the step, as a JSON object. */
+  readonly cause: JsonText;
   /** The view of the actor after the step. */
-  readonly view: string;
+  readonly view: JsonText;
   /** The events that the step emitted, as a JSON list. */
-  readonly emitted: string;
+  readonly emitted: JsonText;
 };
 
 /** An event in the outbox: one top-level actor has sent it, and another one has not taken it yet. */
@@ -108,9 +111,9 @@ export type ActorChange = {
   /** How `row` differs from the actor's previous row. A store may keep a delta in place of its text. */
   readonly delta?: RowDelta;
   /** The events that the step has emitted, as a JSON list. If a row comes without it, no step ran, and the actor keeps its index. */
-  readonly emitted?: string;
+  readonly emitted?: JsonText;
   /** For the history: the `cause` of a `StoredStep`, and how many steps to keep. Present with `emitted`. */
-  readonly step?: { readonly cause: string; readonly limit: number };
+  readonly step?: { readonly cause: JsonText; readonly limit: number };
   /** Messages to add to the outbox, in order. */
   readonly sent?: readonly OutboxMessage[];
   /** The ids of messages to remove from the outbox. */
@@ -133,71 +136,22 @@ export type ActorChange = {
 
 /** The answer to the request that has led to this change. */
 export function outcomeOf({ request, row, emitted = '[]' }: ActorChange): Outcome {
-  return request?.outcome ?? { type: 'send_ok', view: row?.view ?? '', emitted };
-}
-
-/** The state value and the status of a view. They come first, so the context is not parsed. */
-export function headOf(view: string): Pick<ActorView, 'value' | 'status'> {
-  const simple = /^\{"value":"([^"\\]*)","status":"(\w+)"/.exec(view);
-  if (simple !== null) return { value: simple[1] as string, status: simple[2] as ActorView['status'] };
-  try {
-    const head = JSON.parse(`${view.slice(0, view.indexOf(',"context":'))}}`);
-    if (head.status !== undefined) return head;
-  } catch {
-    // A state has the name "context".
-  }
-  const { value, status } = JSON.parse(view) as ActorView;
-  return { value, status };
-}
-
-/** `details` begin with the version, the indexed fields and their stamp, so that a store need not parse the rest. */
-const FIELDS_START = /^\{(?:"version":"(?:[^"\\]|\\.)*",)?"fields":/;
-export const FIELDS_END = '},"stamp":"';
-
-/** The indexed fields in the `details` of a row; null if it has none. */
-export function readFields(details: string): IndexedFields | null {
-  const start = FIELDS_START.exec(details)?.[0].length;
-  if (start === undefined) return null;
-  try {
-    return JSON.parse(details.slice(start, details.indexOf(FIELDS_END) + 1));
-  } catch {
-    // Every node calls this for each row, so a malformed one must not throw.
-    return null;
-  }
-}
-
-/** The counter of an invocation. The application's data cannot match, because `details` hold them as an escaped text. */
-const FAILURES = /[{,]"failures":[1-9]/;
-
-function readStamp(details: string): string {
-  const start = details.indexOf(FIELDS_END) + FIELDS_END.length;
-  return details.slice(start, details.indexOf('"', start));
-}
-
-/** Every node calls this for each row, so a malformed one must not throw. */
-export function summaryOf({ view, details, needsRecovery }: ActorRow): ActorSummary {
-  try {
-    const { value = null, status } = headOf(view);
-    const version = details === '' ? undefined : /^\{"version":("(?:[^"\\]|\\.)*")/.exec(details)?.[1];
-    const summary = {
-      value: canonical(value),
-      status: `${status}` as const,
-      version: version ? JSON.parse(version) : '',
-      ...(needsRecovery && status === 'active' && FAILURES.test(details) && { isRetrying: true }),
-    };
-    return FIELDS_START.test(details) ? { ...summary, stamp: readStamp(details) } : summary;
-  } catch {
-    return { value: 'null', status: 'error', version: '' };
-  }
+  return request?.outcome ?? { type: 'send_ok', view: row?.view ?? OMITTED, emitted };
 }
 
 /** A deletion removes a whole history. It counts as this many bytes, so that checkpoints follow in time. */
 const DELETION_BYTES = 2000;
 
 /** About how many bytes a change takes in a message. */
-export function bytesOf({ name, row, emitted = '', step, sent = [], cause = '' }: ActorChange): number {
+export function bytesOf({ name, row, emitted = OMITTED, step, sent = [], cause = '' }: ActorChange): number {
   let bytes = 200 + name.length + emitted.length + (step?.cause.length ?? 0) + cause.length;
   for (const { from, to, event } of sent) bytes += 60 + from.length + to.length + event.length;
   if (row === null) return bytes + DELETION_BYTES;
-  return row === undefined ? bytes : bytes + row.view.length + row.details.length;
+  return row === undefined ? bytes : bytes + measureRow(row);
+}
+
+/** About how many characters a row has. */
+export function measureRow({ view, details, summary, fields }: ActorRow): number {
+  const indexed = summary.stamp === '' ? 0 : summary.stamp.length + lengthOf(fields);
+  return view.length + details.length + summary.value.length + indexed;
 }

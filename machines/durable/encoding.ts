@@ -1,10 +1,19 @@
+import { type JsonText, OMITTED } from '../json.ts';
 import {
   decodeIdempotencyKey,
   type EncodedIdempotencyKey,
   encodeIdempotencyKey,
   type Outcome,
 } from '../operations.ts';
-import type { ActorChange, ActorRow, StoredStep, TextDelta } from './changes.ts';
+import type {
+  ActorChange,
+  ActorRow,
+  ActorSummary,
+  IndexedFields,
+  Listing,
+  StoredStep,
+  TextDelta,
+} from './changes.ts';
 
 /**
  * The compact forms in which the Raft log, snapshots and backups hold rows, steps and changes. All other code uses the
@@ -12,13 +21,23 @@ import type { ActorChange, ActorRow, StoredStep, TextDelta } from './changes.ts'
  */
 
 export type EncodedRow = readonly [
-  view: string,
+  view: JsonText,
   details: string,
   dueMs: number | null,
   needsRecovery: boolean,
+  listing: EncodedListing,
 ];
 
-export type EncodedStep = readonly [cause: string, view: string, emitted: string];
+export type EncodedListing = readonly [
+  value: string,
+  status: ActorSummary['status'],
+  version: string,
+  stamp: string,
+  isRetrying: boolean,
+  fields: IndexedFields,
+];
+
+export type EncodedStep = readonly [cause: JsonText, view: JsonText, emitted: JsonText];
 
 /** An `ActorChange` as a log entry. Only the leader of the entry's term appends it, and no node forwards it. */
 export type CommitOperation = Omit<ActorChange, 'row' | 'delta' | 'step' | 'request'> & {
@@ -26,7 +45,7 @@ export type CommitOperation = Omit<ActorChange, 'row' | 'delta' | 'step' | 'requ
   /** Each text that has a delta is empty. */
   readonly row?: EncodedRow | null;
   readonly delta?: readonly [view: TextDelta | null, details: TextDelta | null];
-  readonly step?: readonly [cause: string, limit: number];
+  readonly step?: readonly [cause: JsonText, limit: number];
   readonly request?: {
     readonly once: EncodedIdempotencyKey;
     readonly hash: number;
@@ -39,12 +58,21 @@ export type CommitOperation = Omit<ActorChange, 'row' | 'delta' | 'step' | 'requ
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
-export function encodeRow({ view, details, dueMs, needsRecovery }: ActorRow): EncodedRow {
-  return [view, details, dueMs, needsRecovery];
+export function encodeRow(row: ActorRow): EncodedRow {
+  return [row.view, row.details, row.dueMs, row.needsRecovery, encodeListing(row)];
 }
 
-export function decodeRow([view, details, dueMs, needsRecovery]: EncodedRow): ActorRow {
-  return { view, details, dueMs, needsRecovery };
+export function decodeRow([view, details, dueMs, needsRecovery, listing]: EncodedRow): ActorRow {
+  const { summary, fields } = decodeListing(listing);
+  return { view, details, dueMs, needsRecovery, summary, fields };
+}
+
+export function encodeListing({ summary, fields }: Listing): EncodedListing {
+  return [summary.value, summary.status, summary.version, summary.stamp, summary.isRetrying, fields];
+}
+
+export function decodeListing([value, status, version, stamp, isRetrying, fields]: EncodedListing): Listing {
+  return { summary: { value, status, version, stamp, isRetrying }, fields };
 }
 
 export function encodeStep({ cause, view, emitted }: StoredStep): EncodedStep {
@@ -60,7 +88,7 @@ export function encodeChange(change: ActorChange, isNewKey = false): CommitOpera
   const op: Mutable<CommitOperation> = { type: 'commit', name, timeMs };
   if (row != null && change.delta !== undefined) {
     const { view, details } = change.delta;
-    op.row = encodeRow({ ...row, view: view ? '' : row.view, details: details ? '' : row.details });
+    op.row = encodeRow({ ...row, view: view ? OMITTED : row.view, details: details ? '' : row.details });
     op.delta = [view, details];
   } else if (row !== undefined) op.row = row && encodeRow(row);
   if (emitted !== undefined) op.emitted = emitted;

@@ -1,5 +1,5 @@
 import type { ActorRow, ActorSummary, IndexedFields, OutboxMessage } from '../../machines/durable/changes.ts';
-import type { Json } from '../../machines/json.ts';
+import type { Json, JsonText } from '../../machines/json.ts';
 import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
 import type { FieldCondition } from '../protocol/index-entries.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
@@ -97,7 +97,7 @@ export type PreparedStream = {
 
 /** Receives the changes of a watch stream. If a method returns false, the stream pauses until the `drain` event. */
 export type ChangeSink = {
-  change(index: number, data: string): boolean;
+  change(index: number, data: JsonText): boolean;
   /** Tells the client that it has received all changes up to `index` and can resume from there. */
   progress(index: number): boolean;
   /** Adds a listener. `drain` fires when the sink can accept more data; `close` fires when the client disconnects. */

@@ -1,4 +1,4 @@
-import { type Json, lengthOf } from '../../machines/json.ts';
+import { type Json, lengthOf, OMITTED } from '../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../machines/operations.ts';
 import type { BackupRecord } from './backup.ts';
 
@@ -43,7 +43,7 @@ const MAX_VIEWS = 1000;
  */
 const MAX_INLINE_LENGTH = { first: 100_000, later: 160 } as const;
 /** Replaces the outcome of a result that has moved to an overflow record. */
-export const OVERFLOWED = { type: 'send_ok', view: '', emitted: '' } as const;
+export const OVERFLOWED = { type: 'send_ok', view: OMITTED, emitted: OMITTED } as const;
 
 export function encodeResult({ index, outcome, hash }: StoredResult): EncodedResult {
   return [index, outcome, hash];
@@ -68,7 +68,7 @@ export function scopeToTarget(key: IdempotencyKey, target: string): IdempotencyK
 export function trimOutcome(outcome: Outcome, storedCount: number): Outcome {
   if (outcome.type !== 'send_ok') return outcome;
   if (storedCount < MAX_VIEWS && outcome.view.length <= MAX_VIEW_LENGTH) return outcome;
-  return { ...outcome, view: '' };
+  return { ...outcome, view: OMITTED };
 }
 
 /**

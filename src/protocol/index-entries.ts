@@ -1,6 +1,6 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex } from '@noble/hashes/utils.js';
-import { type ActorRow, type IndexedFields, readFields, summaryOf } from '../../machines/durable/changes.ts';
+import type { ActorRow, IndexedFields } from '../../machines/durable/changes.ts';
 import { groupKey } from './stored-actors.ts';
 
 /**
@@ -47,8 +47,7 @@ type Entries = { readonly type: string; readonly fields: IndexedFields; readonly
 const NO_ENTRIES: Entries = { type: '', fields: {}, suffix: '' };
 
 function describeEntries(name: string, row: ActorRow | null): Entries {
-  const fields = row && readFields(row.details);
-  if (row === null || fields === null) return NO_ENTRIES;
+  if (row === null || row.summary.stamp === '') return NO_ENTRIES;
   const type = name.slice(0, name.indexOf('/') + 1);
-  return { type, fields, suffix: `${groupKey(type, summaryOf(row))}/${name.slice(type.length)}` };
+  return { type, fields: row.fields, suffix: `${groupKey(type, row.summary)}/${name.slice(type.length)}` };
 }

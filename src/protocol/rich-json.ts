@@ -1,4 +1,4 @@
-import { TYPES_MARK } from '../../machines/json.ts';
+import { type JsonText, TYPES_MARK } from '../../machines/json.ts';
 
 /**
  * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
@@ -43,7 +43,7 @@ export function plainText(
   types?: Types,
   root: readonly string[] = [],
   onLoss?: (what: string, path: readonly string[]) => void,
-): string {
+): JsonText {
   /** The objects from the root to the current one: each as it was given, and as it is written. */
   const outer: (readonly [given: object, written: object, name: string])[] = [];
   const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
@@ -74,7 +74,7 @@ export function plainText(
     outer.push([given, written, name]);
     return written;
   });
-  return text ?? 'null';
+  return (text ?? 'null') as JsonText;
 }
 
 function isPlainKind(value: unknown): boolean {
@@ -85,13 +85,13 @@ function isPlainKind(value: unknown): boolean {
 }
 
 /** Adds `$types` to the JSON of an object, if there are any. `withoutTypes` removes the field without parsing. */
-export function withTypes(text: string, types: Types): string {
+export function withTypes(text: JsonText, types: Types): JsonText {
   if (types.length === 0 || !text.endsWith('}') || text === '{}') return text;
-  return `${text.slice(0, -1)}${TYPES_MARK},"$types":${JSON.stringify(types)}${TYPES_MARK}}`;
+  return `${text.slice(0, -1)}${TYPES_MARK},"$types":${JSON.stringify(types)}${TYPES_MARK}}` as JsonText;
 }
 
 /** An object as JSON with `$types`. */
-export function richText(value: object): string {
+export function richText(value: object): JsonText {
   const types: Types = [];
   const text = plainText(value, types);
   // A parser keeps the last of two fields `$types`. So ours carries the plain JSON of one that the object has itself.

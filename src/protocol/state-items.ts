@@ -1,10 +1,11 @@
 import * as v from 'valibot';
+import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
 import { isTextDelta } from './delta.ts';
 import { isCount, isFields, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
-const summary = v.object({ value: v.string(), status: v.string(), version: v.string() });
+const summary = v.object({ value: v.string(), status: v.string(), version: v.string(), stamp: v.string() });
 const typed = v.object({ type: v.string() });
 /** The idempotency records of a client. */
 const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
@@ -18,16 +19,23 @@ const actor = v.tuple([
   v.number(),
   v.tuple([count, count, count]),
   steps,
-  summary,
   v.tuple([count, count, basedText, basedText]),
 ]);
 
 /** Whether this is an `EncodedRow`. Nodes copy its texts without parsing them. */
 export function isEncodedRow(value: unknown): boolean {
-  if (!Array.isArray(value) || value.length !== 4) return false;
+  if (!Array.isArray(value) || value.length !== 5 || !isEncodedListing(value[4])) return false;
   const [view, details, dueMs, needsRecovery] = value;
   const hasTexts = typeof view === 'string' && typeof details === 'string';
   return hasTexts && (dueMs === null || Number.isFinite(dueMs)) && typeof needsRecovery === 'boolean';
+}
+
+function isEncodedListing(listing: unknown): boolean {
+  if (!Array.isArray(listing) || listing.length !== 6) return false;
+  const [value, status, version, stamp, isRetrying, fields] = listing;
+  if (![value, status, version, stamp].every((text) => typeof text === 'string')) return false;
+  if (parseJson(value) === undefined || typeof isRetrying !== 'boolean' || !isFields(fields)) return false;
+  return Object.values(fields).every((field) => field === null || typeof field !== 'object');
 }
 
 export function isOutboxMessage(value: unknown): boolean {

@@ -27,7 +27,7 @@ export function timeField(ms: number): string {
 
 /** A short name for a group: the actors of one type that have the same summary. */
 export function groupKey(type: string, { status, value, version, stamp, isRetrying }: ActorSummary): string {
-  const text = `${type}${status} ${value} ${version}${stamp ?? ''}${isRetrying ? ' retrying' : ''}`;
+  const text = `${type}${status} ${value} ${version}${stamp}${isRetrying ? ' retrying' : ''}`;
   return `${hash(0, text).toString(36)}.${hash(text.length, text).toString(36)}`;
 }
 

@@ -117,7 +117,10 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       await awaitReadable(node, null);
       // If the stored history goes back to `after`, there was no deletion since. Otherwise search the recent changes.
       if (actors.past(name, after) !== null) return 0;
-      return [...streams.recent(name, after)].findLast(({ value }) => isDeletion(value ?? ''))?.index ?? 0;
+      return (
+        [...streams.recent(name, after)].findLast(({ value }) => value !== null && isDeletion(value))
+          ?.index ?? 0
+      );
     },
     secret: () => node.clusterId,
   };

@@ -9,7 +9,7 @@ import { damaged, StorageError } from './storage-error.ts';
  * The version of the storage format. A node refuses a directory of any other version, and does not change it.
  * `test/storage/formats/` has a directory of this version.
  */
-export const FORMAT = 8;
+export const FORMAT = 9;
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };

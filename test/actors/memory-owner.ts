@@ -5,7 +5,6 @@ import {
   countMessage,
   type OutboxMessage,
   outcomeOf,
-  summaryOf,
 } from '../../machines/durable/changes.ts';
 import type { Ending } from '../../machines/durable/executor.machine.ts';
 import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../machines/operations.ts';
@@ -284,7 +283,7 @@ export class MemoryOwner {
       },
       find: (type, select, after, limit, done) => {
         const names = [...this.rows].flatMap(([name, [, row]]) => {
-          const summary = summaryOf(row);
+          const { summary } = row;
           const isListed = splitName(name)[0] === type && name > (after ?? '');
           return isListed && select(summary) ? name : [];
         });

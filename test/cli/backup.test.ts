@@ -189,7 +189,7 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
     [whole + whole, 'is damaged'],
     ['{}\n', 'no backup'],
     ['', 'is empty'],
-    [older, 'has version 1, and this program reads 2; restore it with the version of actorum that wrote it'],
+    [older, 'has version 1, and this program reads 3; restore it with the version of actorum that wrote it'],
     [malformed, 'nothing is restored'],
   ] as const) {
     errors = '';

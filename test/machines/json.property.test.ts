@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonical, type Json, sameJson } from '../../machines/json.ts';
+import { canonical, type Json, jsonObject, sameJson, toJson } from '../../machines/json.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 1 });
@@ -88,4 +88,20 @@ describe('the canonical text of a JSON value', () => {
       expect(sameJson(parse(a), parse(b))).toBe(false);
     });
   }
+});
+
+it('joins texts and fields as a spread of their objects would', () => {
+  const object = fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 2 });
+  const property = fc.property(
+    object,
+    fc.option(fc.nat(), { nil: undefined }),
+    object,
+    (first, index, last) => {
+      const joined = jsonObject(toJson(first), { index }, toJson(last));
+      expect(JSON.parse(joined)).toEqual(
+        JSON.parse(toJson({ ...first, ...(index !== undefined && { index }), ...last })),
+      );
+    },
+  );
+  fc.assert(property, { examples: [[{}, undefined, {}]] });
 });

@@ -1,5 +1,6 @@
 import type { TextDelta } from '../../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow, encodeRow } from '../../../machines/durable/encoding.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import type { Stepped } from '../step/result.ts';
 import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
 
@@ -29,10 +30,10 @@ type EncodedStepped = readonly [
   durationMs: number,
   row: EncodedRow,
   delta: readonly [view: TextDelta | null, details: TextDelta | null] | undefined,
-  emitted: string,
+  emitted: JsonText,
   sent: Stepped['sent'],
   isIgnored: boolean,
-  history: readonly [cause: string, limit: number] | undefined,
+  history: readonly [cause: JsonText, limit: number] | undefined,
   rare: object,
 ];
 

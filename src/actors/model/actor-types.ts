@@ -419,6 +419,7 @@ export function knowsEvent(machine: AnyStateMachine, type: string): boolean {
 
 /** Returns the event types that a machine has transitions for in the given state. Guards are not evaluated. */
 export function listEventTypes(machine: AnyStateMachine, value: Json): readonly string[] {
-  const types = (resolveNodes(machine, value) ?? []).flatMap(({ ownEvents }) => ownEvents as string[]);
+  const nodes = (resolveNodes(machine, value) ?? []).toSorted((a, b) => a.order - b.order);
+  const types = nodes.flatMap(({ ownEvents }) => ownEvents as string[]);
   return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));
 }

@@ -1,5 +1,5 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
-import type { ActorSummary, FieldValue, IndexedFields } from '../../../machines/durable/changes.ts';
+import type { ActorSummary, FieldValue, IndexedFields, Listing } from '../../../machines/durable/changes.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { isFields } from '../../protocol/values.ts';
 import { hash } from '../../util/hash.ts';
@@ -84,17 +84,16 @@ export function computeFields(type: IndexedType, input: IndexInput): Indexed | u
  */
 export function refillFields(
   type: IndexedType,
-  stored: Partial<Indexed>,
+  stored: Indexed,
   input: IndexInput | string,
 ): Indexed & { readonly failure: string | null } {
   const { version, marks } = type.indexes;
-  const earlier = splitStamp(stored.stamp);
+  const earlier = stored.stamp.split(' ');
   const fields: { [name: string]: FieldValue } = {};
   const stamp = [version, ...marks.values()];
   let failure: string | null = null;
   for (const [name, mark] of marks) {
-    const before =
-      earlier.includes(mark) && !earlier.includes(`${name}!`) ? stored.fields?.[name] : undefined;
+    const before = earlier.includes(mark) && !earlier.includes(`${name}!`) ? stored.fields[name] : undefined;
     try {
       const value = typeof input === 'string' ? before : computeField(type, name, input);
       if (value === undefined) throw new Error(`the index ${name} cannot be computed: ${input}`);
@@ -130,29 +129,21 @@ function describeValue(value: unknown): string {
   return `a value of the type ${Object.prototype.toString.call(value).slice('[object '.length, -1)}`;
 }
 
-function splitStamp(stamp: string | undefined): readonly string[] {
-  return stamp?.split(' ') ?? [];
-}
-
 /** Reports whether a row needs reindexing, because its `stamp` is missing or was written by different code. */
-export function isStale({ version, marks }: Indexes, stamp: string | undefined): boolean {
-  const own = splitStamp(stamp);
+export function isStale({ version, marks }: Indexes, stamp: string): boolean {
+  const own = stamp.split(' ');
   return ![version, ...marks.values()].every((mark) => own.includes(mark));
 }
 
-export function hasFailed(stamp: string | undefined): boolean {
-  return stamp?.includes('!') === true;
+export function hasFailed(stamp: string): boolean {
+  return stamp.includes('!');
 }
 
 /** Returns an actor's indexed fields, except those that an outdated index function has computed. */
-export function selectCurrentFields(
-  { marks }: Indexes,
-  { stamp }: ActorSummary,
-  fields: IndexedFields | null,
-): IndexedFields {
-  const own = splitStamp(stamp);
+export function selectCurrentFields({ marks }: Indexes, { summary, fields }: Listing): IndexedFields {
+  const own = summary.stamp.split(' ');
   return Object.fromEntries(
-    Object.entries(fields ?? {}).filter(([name]) => own.includes(marks.get(name) as string)),
+    Object.entries(fields).filter(([name]) => own.includes(marks.get(name) as string)),
   );
 }
 
@@ -168,7 +159,7 @@ export function requireFilled(
 ): void {
   const countWith = (...marks: string[]) =>
     groups
-      .filter(({ stamp }) => marks.every((mark) => splitStamp(stamp).includes(mark)))
+      .filter(({ stamp }) => marks.every((mark) => stamp.split(' ').includes(mark)))
       .reduce((sum, { count }) => sum + count, 0);
   for (const name of names) {
     const mark = indexes.marks.get(name) as string;

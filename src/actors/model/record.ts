@@ -1,6 +1,6 @@
-import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
+import type { ActorRow, ActorSummary } from '../../../machines/durable/changes.ts';
 import type { Resting } from '../../../machines/durable/durable-actor.machine.ts';
-import { type Json, withoutTypes } from '../../../machines/json.ts';
+import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorView } from '../../../machines/operations.ts';
 import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
 import { storageFault } from '../../protocol/values.ts';
@@ -120,26 +120,25 @@ export type TimerRecord = {
 /**
  * The parsed form of `ActorRow.details`. Empty fields are omitted to save space, as there may be millions of actors.
  */
-export type Details = MachineRecord &
-  Partial<Indexed> & {
-    /** A hash of the machines that stored this row (`ActorTypes.fingerprint`). Omitted without timers or children. */
-    readonly code?: number;
-    readonly children?: readonly ChildRecord[];
-    /** The pending timers, sorted by due time. */
-    readonly timers?: readonly TimerRecord[];
-    /** The number of children spawned without an explicit id. Used to generate their ids. */
-    readonly spawned?: number;
-    /** The reason for the suspension, if the actor was suspended after an error. */
-    readonly suspended?: string;
-    /** The stack trace of the error that caused the suspension. */
-    readonly stack?: string;
-    readonly isPaused?: true;
-    /**
-     * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
-     * because `ActorRow.view` already contains it.
-     */
-    readonly data?: string;
-  };
+export type Details = MachineRecord & {
+  /** A hash of the machines that stored this row (`ActorTypes.fingerprint`). Omitted without timers or children. */
+  readonly code?: number;
+  readonly children?: readonly ChildRecord[];
+  /** The pending timers, sorted by due time. */
+  readonly timers?: readonly TimerRecord[];
+  /** The number of children spawned without an explicit id. Used to generate their ids. */
+  readonly spawned?: number;
+  /** The reason for the suspension, if the actor was suspended after an error. */
+  readonly suspended?: string;
+  /** The stack trace of the error that caused the suspension. */
+  readonly stack?: string;
+  readonly isPaused?: true;
+  /**
+   * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
+   * because `ActorRow.view` already contains it.
+   */
+  readonly data?: string;
+};
 
 /** The application data of an actor. It is encoded as a whole so that shared references survive a round trip. */
 export type Data = {
@@ -159,62 +158,69 @@ export function parseDetails(row: ActorRow): Details {
   return row.details === '' ? {} : (JSON.parse(row.details) as Details);
 }
 
-/**
- * Builds an actor's row, including the indexed fields `dueMs` and `needsRecovery`.
- * @param view the actor's client-visible state, as JSON
- */
-export function buildRow(view: string, details: Details): ActorRow {
-  const text = JSON.stringify(details);
-  if (text === '{}') return { view, details: '', dueMs: null, needsRecovery: false };
-  const isSuspended = details.suspended !== undefined;
-  const runs = !isSuspended && details.isPaused === undefined;
-  const dueMs = (runs ? details.timers?.[0]?.dueMs : null) ?? null;
-  const isInvoking = runs && (details.children ?? []).some(({ invocation }) => invocation !== undefined);
-  return { view, details: text, dueMs, needsRecovery: isSuspended || isInvoking };
+/** Returns an actor's state value without parsing its context. Parallel states are sorted by name. */
+export function parseValue(row: ActorRow): Json {
+  return JSON.parse(row.summary.value);
 }
 
-/**
- * Serializes an actor's client-visible state as JSON. The state value and status come first so that list queries can
- * read them without parsing the context.
- */
-export function viewText(value: unknown, status: string, context: string, output = 'null'): string {
-  return `{"value":${JSON.stringify(value)},"status":"${status}","context":${context},"output":${output}}`;
+/** What `buildRow` needs besides the details. `value` is the canonical JSON of the state value. */
+type RowParts = Pick<ActorRow, 'view'> & Pick<ActorSummary, 'value' | 'status'> & Partial<Indexed>;
+
+/** Builds an actor's row, and derives everything that stores index. */
+export function buildRow(
+  { view, value, status, fields = {}, stamp = '' }: RowParts,
+  details: Details,
+): ActorRow {
+  const { version = '', suspended, isPaused } = details;
+  const { timers = [], children = [] } = suspended === undefined && !isPaused ? details : {};
+  const isRetrying = children.some(({ invocation }) => (invocation?.failures ?? 0) > 0);
+  const text = JSON.stringify(details);
+  return {
+    view,
+    details: text === '{}' ? '' : text,
+    dueMs: timers[0]?.dueMs ?? null,
+    needsRecovery: suspended !== undefined || children.some(({ invocation }) => invocation !== undefined),
+    summary: { value, status, version, stamp, isRetrying },
+    fields,
+  };
+}
+
+/** Returns a copy of the row in which the given details are replaced. */
+export function withDetails(row: ActorRow, changes: Details): ActorRow {
+  return buildRow({ ...row, ...row.summary }, { ...parseDetails(row), ...changes });
+}
+
+/** Serializes what clients see of an actor. The context comes after the state, so that streams need not parse it. */
+export function viewText(value: unknown, status: string, context: unknown, output: unknown = null): JsonText {
+  return toJson({ value, status, context, output });
 }
 
 /** The state that watch streams report for a deleted actor. */
-export const DELETED_VIEW = viewText(null, 'stopped', 'null');
+export const DELETED_VIEW = viewText(null, 'stopped', null);
 
-/**
- * Builds a JSON response body from `index`, the fields of `view`, and one extra field. `value` must already be JSON.
- */
-export function answerText(index: number, view: string, field: string, value: string): string {
-  // Use `join` to save memory, since streams buffer many of these strings. In V8, `join` returns a flat string, whereas
-  // `+` builds a larger rope.
-  return ['{"index":', index, ',', view.slice(1, -1), ',"', field, '":', value, '}'].join('');
+/** Builds the response to an event. Streams send the same for each step. */
+export function answerText(index: number, view: JsonText, emitted: JsonText): JsonText {
+  return jsonObject({ index }, view, { emitted });
 }
 
-/** Returns a copy of `view` with its status set to `error` and its output set to `reason`. */
-export function failedView(view: string, reason: string): string {
-  return withStatus(view, 'error', reason);
-}
-
-function withStatus(view: string, status: string, output: string | null): string {
-  const { value, context, $types = [] } = JSON.parse(view) as ActorView & { readonly $types?: Types };
+/** Returns a copy of the row that shows another status. For `error`, the output is the reason. */
+export function withStatus(row: ActorRow, status: 'error' | 'paused', output: string | null): ActorRow {
+  const { value, context, $types = [] } = JSON.parse(row.view) as ActorView & { readonly $types?: Types };
   const types = $types.filter(([, field]) => field === 'context');
-  return withTypes(viewText(value, status, JSON.stringify(context), JSON.stringify(output)), types);
+  const view = withTypes(viewText(value, status, context, output), types);
+  return { ...row, view, summary: { ...row.summary, status } };
 }
 
 /** Returns a copy of the row with its status set to `paused`. */
 export function pausedRow(row: ActorRow): ActorRow {
-  return buildRow(withStatus(row.view, 'paused', null), { ...parseDetails(row), isPaused: true });
+  return withDetails(withStatus(row, 'paused', null), { isPaused: true });
 }
 
 /**
- * Returns diagnostic information about an actor (timers, invocations, children and error) as JSON fields without the
- * enclosing braces. See docs/http.md.
+ * Returns diagnostic information about an actor (timers, invocations, children and error). See docs/http.md.
  * @param sinceMs the time at which the actor entered its current state, or 0 if unknown
  */
-export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): string {
+export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): JsonText {
   const {
     version = null,
     timers = [],
@@ -227,8 +233,7 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): str
   const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
   const contexts = children.some(({ value }) => value !== undefined) ? decodeChildContexts(data) : [];
   const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
-  const { status } = headOf(row.view);
-  return JSON.stringify({
+  return toJson({
     version,
     since: sinceMs || null,
     timers: timers.map(({ key, id, dueMs, from }, position) => ({
@@ -248,8 +253,8 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): str
         ? []
         : { id, src, value, context: contexts[position], parent: idOf(parent), ended: hasEnded },
     ),
-    error: status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
-  }).slice(1, -1);
+    error: row.summary.status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
+  });
 }
 
 /**
@@ -288,14 +293,14 @@ function measure(root: unknown, limit: number): number {
 }
 
 /** Converts an encoded event to plain JSON without running user code. If that is too large, only its type is kept. */
-export function explainEvent(text: string): string {
+export function explainEvent(text: string): JsonText {
   const isJson = text.startsWith('{');
   const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
   // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
-  if (isJson && storageFault(event) === null) return text;
+  if (isJson && storageFault(event) === null) return text as JsonText;
   const limit = 4 * text.length;
   if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);
-  return JSON.stringify({ type: event?.type ?? '', truncated: true });
+  return toJson({ type: event?.type ?? '', truncated: true });
 }
 
 const RESTING = {
@@ -307,7 +312,7 @@ const RESTING = {
 } as const;
 
 export function restingStateOf(row: ActorRow | null): Resting {
-  return row === null ? 'absent' : RESTING[headOf(row.view).status];
+  return row === null ? 'absent' : RESTING[row.summary.status];
 }
 
 /** Returns the actor's invocations that should be running. A suspended or paused actor has none. */

@@ -1,5 +1,5 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
-import { escapeKey } from '../../../machines/json.ts';
+import { escapeKey, OMITTED } from '../../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -156,7 +156,7 @@ export function answerRetry(request: Request, row: ActorRow | null, index: numbe
   if (storedResult.hash !== request.hash && storedResult.hash !== ANY_REQUEST)
     return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
   const { outcome } = storedResult;
-  if (outcome.type !== 'send_ok' || outcome.view !== '') return reply(outcome, storedResult.index);
+  if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return reply(outcome, storedResult.index);
   // The stored result lacks the actor's state: that state was too large to store with the idempotency key, and is no
   // longer in the history. Reply with the current state instead, plus the original index and emitted events.
   reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, storedResult.index);

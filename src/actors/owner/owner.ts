@@ -5,7 +5,7 @@ import {
   type OutboxMessage,
   outcomeOf,
 } from '../../../machines/durable/changes.ts';
-import { withoutTypes } from '../../../machines/json.ts';
+import { type JsonText, withoutTypes } from '../../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -509,7 +509,7 @@ export class Owner {
   }
 
   /** Converts a committed step into the format used by traces and the live inspector. */
-  #describeStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: string): ActorStep {
+  #describeStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: JsonText): ActorStep {
     const { name } = job.actor;
     const [type] = splitName(name);
     const { machine } = this.#host.types.get(type) ?? {};

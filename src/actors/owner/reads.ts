@@ -1,4 +1,5 @@
 import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import { jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
@@ -17,10 +18,10 @@ export const SHOWN_UNDELIVERED = { limit: 1000, characters: 1_000_000 } as const
 /** Adds an actor's oldest dead letters to the outcome of a read. `count` is the total number of its dead letters. */
 export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage[], count: number): Outcome {
   if (outcome.type !== 'look_ok' || count === 0) return outcome;
-  const items = oldest.map(
-    ({ from, event }) => `{"from":${JSON.stringify(from)},"event":${explainEvent(event)}}`,
+  const items = oldest.map(({ from, event }) =>
+    jsonObject({ from: toJson(from), event: explainEvent(event) }),
   );
-  return { ...outcome, undelivered: `"undelivered":[${items}],"undeliveredCount":${count}` };
+  return { ...outcome, undelivered: jsonObject({ undelivered: jsonList(items), undeliveredCount: count }) };
 }
 
 /**

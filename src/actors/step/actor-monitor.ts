@@ -11,10 +11,9 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { headOf } from '../../../machines/durable/changes.ts';
 import type { ActorOperation, ClientOutcome } from '../../../machines/operations.ts';
 import { stateText } from '../../runtime/plain-data.ts';
-import { type Invocation, splitName } from '../model/record.ts';
+import { type Invocation, parseValue, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
 import { writesOf } from './result.ts';
 import { type Cause, isInspection, type LiveResult } from './step.ts';
@@ -62,7 +61,7 @@ export class ActorTracer {
         ...buildAttributes(type, id),
         'actorum.cause': cause.type,
         ...(typeof event?.type === 'string' && { 'actorum.event': event.type }),
-        ...(row && { 'actorum.state': stateText(headOf(row.view).value) }),
+        ...(row && { 'actorum.state': stateText(parseValue(row)) }),
         ...(result.kind === 'refused' && { 'actorum.refusal': result.error.text }),
       });
     }

@@ -1,4 +1,5 @@
 import type { ActorChange, ActorRow, StoredStep } from '../../../machines/durable/changes.ts';
+import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { richText } from '../../protocol/rich-json.ts';
 import { replaceObjects } from '../../util/containers.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
@@ -36,17 +37,21 @@ export function buildHistoryStep(
   const { row, emitted } = writesOf(result);
   if (row == null || emitted === undefined) return undefined;
   const limit = types.get(splitName(name)[0])?.historySteps ?? null;
-  if (limit === 0) return { cause: '', limit };
-  const from = cause.type === 'message' ? `,"from":${JSON.stringify(cause.message.from)}` : '';
-  const ignored = result.kind === 'stepped' && result.isIgnored ? ',"ignored":true' : '';
-  const text = `"time":${timeMs},"cause":"${cause.type}"${from}${ignored},"event":${formatEvent(types, cause, before, result.event)}`;
+  if (limit === 0) return { cause: '{}', limit };
+  const text = jsonObject({
+    time: timeMs,
+    cause: toJson(cause.type),
+    from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
+    ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
+    event: formatEvent(types, cause, before, result.event),
+  });
   const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
 }
 
 /** Serializes a history entry as JSON. */
-export function formatHistoryItem(index: number, { cause, view, emitted }: StoredStep): string {
-  return `{"index":${index},${cause === '' ? '' : `${cause},`}${view.slice(1, -1)},"emitted":${emitted}}`;
+export function formatHistoryItem(index: number, { cause, view, emitted }: StoredStep): JsonText {
+  return jsonObject({ index }, cause, view, { emitted });
 }
 
 function formatEvent(
@@ -54,7 +59,7 @@ function formatEvent(
   cause: Cause | Edit,
   before: ActorRow | null,
   event: StepResult['event'],
-): string {
+): JsonText {
   // Prefer the event's original text, because the machine may have modified the event object.
   const sent =
     cause.type === 'send'
@@ -63,7 +68,7 @@ function formatEvent(
         ? (cause.checked?.event ?? cause.message.event)
         : '';
   const isPlain = sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH;
-  if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : sent;
+  if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : (sent as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = describeEvent(types, cause, before, event) ?? shown;
@@ -72,7 +77,7 @@ function formatEvent(
   } catch {
     // The event cannot be serialized as JSON. Fall through and record only its type.
   }
-  return JSON.stringify({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
+  return toJson({ type: typeof shown.type === 'string' ? shown.type : '', truncated: true });
 }
 
 /** Removes credentials from an event before it enters the history. Errors and HTTP responses can contain them. */

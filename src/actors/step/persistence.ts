@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
-import type { Json } from '../../../machines/json.ts';
+import { canonical, type Json, type JsonText } from '../../../machines/json.ts';
+import type { ActorView } from '../../../machines/operations.ts';
 import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import type { Indexed } from '../model/indexes.ts';
@@ -101,8 +102,6 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
 
   const details = {
     version: type.version || undefined,
-    fields: indexed?.fields,
-    stamp: indexed?.stamp,
     code: timers.length + children.length === 0 ? undefined : types.fingerprint,
     history: xstate.saveHistory(snapshot),
     order: xstate.saveOrder(snapshot),
@@ -114,7 +113,10 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
     data: text,
   };
   const view = buildView(snapshot, stored);
-  const row = buildRow(view, details as Details);
+  const row = buildRow(
+    { view, value: canonical(snapshot.value as Json), status: status as ActorView['status'], ...indexed },
+    details as Details,
+  );
   if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
@@ -123,12 +125,12 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
  * Serializes the client-visible state of an actor: its state value, status, context and output.
  * @param stored the context and output after a codec round trip, or null if they are plain JSON
  */
-function buildView({ value, status, context, output }: Snapshot, stored: Data | null): string {
+function buildView({ value, status, context, output }: Snapshot, stored: Data | null): JsonText {
   // Record in `$types` that the output is really null, because a missing output is also written as null.
   const types: Types = output === null ? [['null', 'output']] : [];
   const text =
     stored === null
-      ? viewText(value, status, JSON.stringify(context), JSON.stringify(output ?? null))
+      ? viewText(value, status, context, output)
       : plainText({ value, status, context: stored.context ?? null, output: stored.output ?? null }, types);
   return withTypes(text, types);
 }

@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorChange, ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import type { LiveActor } from './live-actor.ts';
 
@@ -24,7 +25,7 @@ export type Stepped = {
   readonly kind: 'stepped';
   readonly row: ActorRow;
   /** The emitted events, as a JSON array. */
-  readonly emitted: string;
+  readonly emitted: JsonText;
   readonly sent: readonly OutboxMessage[];
   /** The step has consumed a message for which the actor's state has no enabled transition. */
   readonly isIgnored: boolean;

@@ -1,6 +1,6 @@
 import type { AnyEventObject, SnapshotFrom } from 'xstate';
 import { invariant } from '../../../machines/assert.ts';
-import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
+import { type ActorRow, measureRow, type OutboxMessage } from '../../../machines/durable/changes.ts';
 import {
   type CauseType,
   type DurableActorEffect,
@@ -8,6 +8,7 @@ import {
   type Resting,
 } from '../../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
+import { jsonList } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { richText } from '../../protocol/rich-json.ts';
 import { bytesOfJson } from '../../protocol/values.ts';
@@ -18,16 +19,16 @@ import { hideCredentials } from '../model/error-fields.ts';
 import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
 import { isActiveIn, isLater } from '../model/migration.ts';
 import {
-  buildRow,
-  type Details,
-  failedView,
   type Invocation,
   listInvocations,
   parseDetails,
+  parseValue,
   parseView,
   pausedRow,
   restingStateOf,
   splitName,
+  withDetails,
+  withStatus,
 } from '../model/record.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import {
@@ -170,7 +171,7 @@ export function step(
     isExplicit,
     step: null,
   });
-  const isOutdated = () => row !== null && isLater(type.version, parseDetails(row).version ?? '');
+  const isOutdated = () => row !== null && isLater(type.version, row.summary.version);
   let { snapshot, effects } = stepper.step(
     before,
     cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
@@ -229,8 +230,7 @@ function reindex(
   context: StepContext,
   fault: Fault | null,
 ): StepResult {
-  const stored = parseDetails(row);
-  const { version, fields: _, stamp: __, ...rest } = stored;
+  const stored = { fields: row.fields, stamp: row.summary.stamp };
   if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return UNCHANGED;
   const live = new LiveActor(types, type, name, context);
   const compute = () => {
@@ -245,7 +245,7 @@ function reindex(
     }
   };
   const { fields, stamp, failure } = types.environment.runStep(context.nowMs, () => name, compute);
-  const refilled = buildRow(row.view, { version, fields, stamp, ...rest } as Details);
+  const refilled = { ...row, fields, summary: { ...row.summary, stamp } };
   const result: StepResult = stamp === stored.stamp ? UNCHANGED : { kind: 'updated', row: refilled };
   if (failure === null) return result;
   const text = `lookups do not find ${formatName(name)}: ${failure.slice(0, MAX_REASON_LENGTH)}`;
@@ -260,12 +260,8 @@ function recordRepair(row: ActorRow | null): StepResult {
 /** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
 function suspend(row: ActorRow, failure: Failure): StepResult {
   const { text: reason, stack } = failure;
-  const details = {
-    ...parseDetails(row),
-    suspended: reason,
-    ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }),
-  };
-  return { kind: 'suspended', row: buildRow(failedView(row.view, reason), details), failure };
+  const details = { suspended: reason, ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }) };
+  return { kind: 'suspended', row: withDetails(withStatus(row, 'error', reason), details), failure };
 }
 
 /** Formats an actor's name for errors and logs. For example, `order/o-17` becomes `order o-17`. */
@@ -358,10 +354,7 @@ function runMachine(
       row,
       event,
       isIgnored,
-      emitted:
-        emitted.length === 0
-          ? '[]'
-          : `[${emitted.map((one) => richText(types.codec.cleanErrors(one, last)))}]`,
+      emitted: jsonList(emitted.map((one) => richText(types.codec.cleanErrors(one, last)))),
       sent: buildMessages(instances, context),
       forInvocations:
         watched !== null || forCallbacks.length > 0 ? { live: watched, forCallbacks } : undefined,
@@ -546,7 +539,7 @@ function buildRefusal(
     const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
     return refuse(ERROR.keyDoesNotExist, `${title} does not exist${advice}`);
   }
-  const { value = null, status = 'error' } = shown === null ? {} : headOf(shown.view);
+  const { value = null, status = 'error', output } = shown === null ? {} : parseView(shown);
   const takes = status === 'active' && !ran?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
   const refused = (text: string) => refuse(ERROR.abort, text, { refusal: { value, takes } });
   if (ran?.failure !== undefined) return refused(ran.failure.text);
@@ -556,9 +549,7 @@ function buildRefusal(
   if (status === 'done' && cause !== 'send')
     return refused(`${title} is done, so there is nothing to ${cause}`);
   if (status === 'error')
-    return refused(
-      `${parseView(shown as ActorRow).output}. It is suspended until it is retried, replaced or deleted`,
-    );
+    return refused(`${output}. It is suspended until it is retried, replaced or deleted`);
   if (cause === 'migrate') return refused(`${title} needs no migration`);
   if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
   const event = String(ran?.event?.type);
@@ -589,7 +580,7 @@ export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boole
   const { version = '', code, timers, children } = parseDetails(row);
   if (type === undefined || version !== type.version) return false;
   if (timers !== undefined || children !== undefined) return code === types.fingerprint;
-  const { value } = headOf(row.view);
+  const value = parseValue(row);
   return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;
 }
 
@@ -597,8 +588,11 @@ export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boole
 export function showAsStored(types: ActorTypes, name: string, row: ActorRow): Shown | null {
   const type = types.get(splitName(name)[0]);
   if (type === undefined || !isCurrent(types, name, row)) return null;
-  const { value, status } = headOf(row.view);
-  return { row, takes: status === 'active' ? listEventTypes(type.machine, value) : [] };
+  return { row, takes: listTakes(type, row) };
+}
+
+function listTakes({ machine }: ActorType, row: ActorRow): readonly string[] {
+  return row.summary.status === 'active' ? listEventTypes(machine, parseValue(row)) : [];
 }
 
 /**
@@ -618,9 +612,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     // Also try to start and save the timers and invocations of the migration, to detect errors that a step would hit.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;
-    const { value, status } = headOf(shown.view);
-    const takes = status === 'active' ? listEventTypes(type.machine, value) : [];
-    return { row: shown, takes, dropped, unknown };
+    return { row: shown, takes: listTakes(type, shown), dropped, unknown };
   } catch (error) {
     return showUnreadable(row, `${formatName(name)} cannot be read by this code: ${describeError(error)}`);
   } finally {
@@ -656,7 +648,7 @@ export function explainUnknown(
 
 /** Builds the read result for an actor that cannot be loaded: the status is `error`, and the output is `reason`. */
 export function showUnreadable(row: ActorRow, reason: string): Shown {
-  return { row: { ...row, view: failedView(row.view, reason) }, takes: [], fault: reason };
+  return { row: withStatus(row, 'error', reason), takes: [], fault: reason };
 }
 
 /** Applies an internal update to an actor's row. Does nothing if the actor is suspended or paused. */
@@ -676,7 +668,7 @@ export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'ex
     return invocation === undefined ? child : { ...child, invocation };
   });
   if (counted.every((child, position) => child === children[position])) return UNCHANGED;
-  return { kind: 'updated', row: buildRow(row.view, { ...details, children: counted }) };
+  return { kind: 'updated', row: withDetails(row, { children: counted }) };
 }
 
 /**
@@ -689,7 +681,7 @@ function checkSize({ row, emitted, sent }: Stepped): void {
   if (length > MAX_ROW_LENGTH)
     throw new Unstorable(`the events that it sends and emits have more than ${MAX_ROW_LENGTH} characters`);
   // Skip the exact byte count for small steps. Each character takes at most three bytes, even after escaping.
-  if (3 * (length + row.view.length + row.details.length) <= MAX_STEP_BYTES) return;
+  if (3 * (length + measureRow(row)) <= MAX_STEP_BYTES) return;
   if (bytesOfJson([encodeRow(row), emitted, sent]) > MAX_STEP_BYTES)
     throw new Unstorable('its state and the events that it sends and emits have more than 12 MB together');
 }

@@ -1,12 +1,6 @@
-import {
-  type ActorChange,
-  type ActorRow,
-  type ActorSummary,
-  summaryOf,
-  type TextDelta,
-} from '../../../machines/durable/changes.ts';
+import type { ActorChange, ActorRow, ActorSummary, TextDelta } from '../../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../machines/durable/encoding.ts';
-import type { Json } from '../../../machines/json.ts';
+import type { Json, JsonText } from '../../../machines/json.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
 import { measureDelta } from '../../protocol/delta.ts';
 import type { FieldCondition } from '../../protocol/index-entries.ts';
@@ -48,7 +42,7 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  *
  * | item                   | content                                                  |
  * | ---------------------- | -------------------------------------------------------- |
- * | `actors/name`          | `[row, sinceMs, step numbers, open, summary, texts]`     |
+ * | `actors/name`          | `[row, sinceMs, step numbers, open, texts]`              |
  * | `bases/name/number`    | a long view; see actor-texts.ts                          |
  * | `details/name`         | long details                                             |
  * | `blocks/name/step`     | the short history steps in the block starting at `step`  |
@@ -120,14 +114,14 @@ type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
  */
 type StepFields = readonly [
   before: number,
-  cause: string,
-  view: string | TextDelta | null,
-  emitted: string,
+  cause: JsonText,
+  view: JsonText | TextDelta | null,
+  emitted: JsonText,
   base: number,
 ];
 type StepItem = readonly [number: number, revision: number, ...StepFields];
 /** An actor as read from its `actors/` item. In `row`, long texts that are stored separately are empty. */
-type Actor = StoredActor & History & { readonly summary: ActorSummary; readonly texts: Texts };
+type Actor = StoredActor & History & { readonly texts: Texts };
 
 const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
@@ -145,7 +139,6 @@ type ActorItem = readonly [
     sinceMs: number,
     numbers: readonly [firstStep: number, nextStep: number, singleEnd: number],
     open: readonly StepItem[],
-    summary: ActorSummary,
     texts: readonly [firstBase: number, nextBase: number, view: BasedText | null, details: BasedText | null],
   ],
 ];
@@ -185,7 +178,7 @@ export class ActorTables {
     const { name, row } = change;
     this.outbox.apply(change, revision);
     if (row === undefined) return change;
-    const before = this.#readForChange(name);
+    const before = this.#read(name);
     if (row === null) {
       if (before !== null) this.#delete(name, before, revision);
       return change;
@@ -198,7 +191,7 @@ export class ActorTables {
 
   /** Gives an actor a new index without a step, so that no earlier ETag matches it. */
   renumber(name: string, revision: number): void {
-    const actor = this.#readForChange(name);
+    const actor = this.#read(name);
     if (actor !== null) this.#put(name, actor, { ...actor, index: revision });
   }
 
@@ -211,11 +204,11 @@ export class ActorTables {
         since: sinceMs,
         steps: [firstStep, nextStep],
       } = record;
-      const before = this.#readForChange(name);
+      const before = this.#read(name);
       const { row, texts } = writeTexts(this.#items, { name }, decodeRow(record.row), before, index);
       // Steps restored from a backup are stored whole, and as separate items.
       const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
-      this.#put(name, before, { row, index, sinceMs, ...history, summary: summaryOf(row), texts });
+      this.#put(name, before, { row, index, sinceMs, ...history, texts });
     } else if ('history' in record) {
       const fields: StepFields = [record.before, ...record.step, 0];
       this.#items.set(stepName(HISTORY, record.history, record.number), [index, fields]);
@@ -227,25 +220,16 @@ export class ActorTables {
     return item === undefined ? null : decodeActor(item);
   }
 
-  /** Reads an actor before changing it. Its long texts are loaded only if the index entries need them. */
-  #readForChange(name: string): Actor | null {
-    const actor = this.#read(name);
-    if (actor?.summary.stamp === undefined) return actor;
-    return { ...actor, row: joinRow(this.#items, name, actor) };
-  }
-
   /** Stores an actor's new row, and its history step if the change has one. Returns the row with its full texts. */
   #advance(change: ActorChange, given: ActorRow, before: Actor | null, revision: number): WrittenRow {
     const { name, timeMs, emitted, step } = change;
     const written = writeTexts(this.#items, change, given, before, revision);
     const { row } = written;
-    const derived = summaryOf(row);
-    const summary = before !== null && isSameSummary(before.summary, derived) ? before.summary : derived;
     let { texts } = written;
     let { index = revision, sinceMs = 0 } = before ?? {};
     let history: History = before ?? NO_HISTORY;
     if (step !== undefined) {
-      if (before?.summary.value !== summary.value) sinceMs = timeMs;
+      if (before?.row.summary.value !== row.summary.value) sinceMs = timeMs;
       const { cause, limit } = step;
       const view = texts.view === null ? row.view : texts.view[1];
       const fields: StepFields = [before?.index ?? 0, cause, view, emitted ?? '[]', presentBase(texts)];
@@ -257,7 +241,7 @@ export class ActorTables {
     }
     if (emitted !== undefined) index = revision;
     const { firstStep, nextStep, singleEnd, open } = history;
-    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open, summary, texts });
+    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open, texts });
     return written;
   }
 
@@ -281,7 +265,7 @@ export class ActorTables {
 
   /** Writes an actor and updates the indexes. `before` is null for a new actor; `after` is null for a deleted one. */
   #put(name: string, before: Actor | null, after: Actor | null): void {
-    const [was = null, is = null] = [before?.summary, after?.summary];
+    const [was = null, is = null] = [before?.row.summary, after?.row.summary];
     const items = this.#items;
     const own = sortable(name);
     if (after === null) items.set(ACTORS + own, undefined);
@@ -299,8 +283,7 @@ export class ActorTables {
     if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
     move(before?.row.needsRecovery ? RECOVER + own : null, after?.row.needsRecovery ? RECOVER + own : null);
 
-    if (was?.stamp !== undefined || is?.stamp !== undefined)
-      writeIndexEntries(items, name, before?.row ?? null, after?.row ?? null);
+    if (was?.stamp || is?.stamp) writeIndexEntries(items, name, before?.row ?? null, after?.row ?? null);
     if (isSameSummary(was, is)) return;
     const cut = own.indexOf('/') + 1;
     const [type, id] = [own.slice(0, cut), own.slice(cut)];
@@ -515,7 +498,7 @@ function measureStep([, cause, view, emitted]: StepFields): number {
   return length + (typeof view === 'string' ? view.length : measureDelta(view));
 }
 
-function decodeActor([index, [row, sinceMs, numbers, open, summary, texts]]: ActorItem): Actor {
+function decodeActor([index, [row, sinceMs, numbers, open, texts]]: ActorItem): Actor {
   const [firstStep, nextStep, singleEnd] = numbers;
   const [firstBase, nextBase, view, details] = texts;
   return {
@@ -526,22 +509,11 @@ function decodeActor([index, [row, sinceMs, numbers, open, summary, texts]]: Act
     nextStep,
     singleEnd,
     open,
-    summary,
     texts: { firstBase, nextBase, view, details },
   };
 }
 
-function encodeActor({
-  row,
-  index,
-  sinceMs,
-  firstStep,
-  nextStep,
-  singleEnd,
-  open,
-  summary,
-  texts,
-}: Actor): ActorItem {
+function encodeActor({ row, index, sinceMs, firstStep, nextStep, singleEnd, open, texts }: Actor): ActorItem {
   const { firstBase, nextBase, view, details } = texts;
   return [
     index,
@@ -550,7 +522,6 @@ function encodeActor({
       sinceMs,
       [firstStep, nextStep, singleEnd],
       open,
-      summary,
       [firstBase, nextBase, view, details],
     ],
   ];

@@ -1,4 +1,5 @@
 import type { ActorChange, ActorRow, TextDelta } from '../../../machines/durable/changes.ts';
+import { type JsonText, OMITTED } from '../../../machines/json.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../protocol/delta.ts';
 import { damaged } from '../../storage/storage-error.ts';
 import type { StateItems } from './state-items.ts';
@@ -55,7 +56,7 @@ const NO_TEXTS: Texts = { firstBase: 0, nextBase: 0, view: null, details: null }
 /** Returns the row for storing in the actor's item, with the delta-encoded texts replaced by empty strings. */
 export function splitRow({ row, texts }: SplitRow): ActorRow {
   if (texts.view === null && texts.details === null) return row;
-  return { ...row, view: texts.view ? '' : row.view, details: texts.details ? '' : row.details };
+  return { ...row, view: texts.view ? OMITTED : row.view, details: texts.details ? '' : row.details };
 }
 
 /** Returns an actor's full row, rebuilding its delta-encoded texts from their bases. */
@@ -69,8 +70,8 @@ export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRo
 }
 
 /** Rebuilds an actor's view by applying `delta` to the base text with the number `base`. */
-export function readView(items: BaseReader, name: string, base: number, delta: TextDelta | null): string {
-  return rebuild(items, baseName(name, base), delta);
+export function readView(items: BaseReader, name: string, base: number, delta: TextDelta | null): JsonText {
+  return rebuild(items, baseName(name, base), delta) as JsonText;
 }
 
 /**
@@ -106,7 +107,7 @@ export function writeTexts(
   else if (details.based === null && old.details !== null) items.set(DETAILS + name, undefined);
   const nextBase = old.nextBase + (view.isNewBase ? 1 : 0);
   return {
-    row: { ...row, view: view.text, details: details.text },
+    row: { ...row, view: view.text as JsonText, details: details.text },
     texts: { firstBase: old.firstBase, nextBase, view: view.based, details: details.based },
     viewDelta: view.verified,
   };

@@ -1,6 +1,14 @@
 import type { AnyStateMachine } from 'xstate';
-import { headOf } from '../../../machines/durable/changes.ts';
-import { type Json, withoutTypes } from '../../../machines/json.ts';
+import {
+  type Json,
+  type JsonText,
+  jsonList,
+  jsonObject,
+  parseJson,
+  toJson,
+  withoutTypes,
+} from '../../../machines/json.ts';
+import type { ActorView } from '../../../machines/operations.ts';
 import { CLUSTER_META, listEventTypes } from '../../actors/model/actor-types.ts';
 import { resolveNodes } from '../../actors/model/xstate-internals.ts';
 import { plainText, revive, richText } from '../../protocol/rich-json.ts';
@@ -21,23 +29,34 @@ type Audience = {
 /**
  * Returns the JSON of a snapshot, redacted and formatted for one client.
  * @param text the snapshot as JSON, with `index` as its first field: a read or write response, or a history entry
- * @param view the JSON of just the actor's state. Required unless its fields directly follow `index` in `text`
+ * @param view the JSON of just the actor's state, which is cheaper to parse than a history entry
  * @param hasTakes whether `text` already has the field `takes`, which lists the event types that the actor accepts
  */
 export function formatSnapshot(
   { machine, limit }: Audience,
-  text: string,
-  view?: string,
+  text: JsonText,
+  view?: JsonText,
   hasTakes = false,
-): string {
+): JsonText {
   const shown = limit === null ? text : limitSnapshot(text, limit);
   if (machine === null) return withoutTypes(shown);
-  const { value, status } = headOf(view ?? `{${text.slice(text.indexOf(',') + 1)}`);
+  const { value, status } = parseHead(view ?? text);
   const state = describeState(machine, value);
-  return `${shown.slice(0, -1)}${state.fields}${hasTakes || status !== 'active' ? '' : state.takes}}`;
+  return jsonObject(shown, state.fields, {
+    takes: hasTakes || status !== 'active' ? undefined : state.takes,
+  });
 }
 
-type State = { readonly tags: readonly string[]; readonly fields: string; readonly takes: string };
+export type Head = Pick<ActorView, 'value' | 'status'>;
+
+/** Reads the state value and the status from the JSON of a snapshot, and avoids parsing the context that follows them. */
+export function parseHead(text: string): Head {
+  // A nested field of that name leaves a brace open. Then the short text is invalid, and the whole one is parsed.
+  const head = parseJson(`${text.slice(0, text.indexOf(',"context":'))}}`) ?? JSON.parse(text);
+  return { value: head.value, status: head.status };
+}
+
+type State = { readonly tags: readonly string[]; readonly fields: JsonText; readonly takes: JsonText };
 
 /**
  * The maximum number of state values cached per machine; a full cache is cleared. The cache needs a limit, because
@@ -47,7 +66,7 @@ const MAX_STATES = 1000;
 const statesByMachine = new WeakMap<AnyStateMachine, Map<string, State>>();
 
 /**
- * Returns the tags of a state value, and JSON fragments with its `tags`, `meta` and `takes` (accepted event types).
+ * Returns the tags of a state value, and the JSON of its `tags`, `meta` and `takes` (accepted event types).
  * These fields let a client implement `hasTag`, `getMeta` and `can` without having the machine definition.
  */
 export function describeState(machine: AnyStateMachine, value: Json): State {
@@ -62,10 +81,11 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
     const own = Object.entries(meta).filter(([name]) => !CLUSTER_META.includes(name));
     return own.length === 0 ? [] : [[id, Object.fromEntries(own)]];
   });
-  const fields =
-    (tags.length === 0 ? '' : `,"tags":${JSON.stringify(tags)}`) +
-    (metas.length === 0 ? '' : `,"meta":${plainText(Object.fromEntries(metas))}`);
-  const state = { tags, fields, takes: `,"takes":${JSON.stringify(listEventTypes(machine, value))}` };
+  const fields = jsonObject({
+    tags: tags.length === 0 ? undefined : toJson(tags),
+    meta: metas.length === 0 ? undefined : plainText(Object.fromEntries(metas)),
+  });
+  const state = { tags, fields, takes: toJson(listEventTypes(machine, value)) };
   if (states.size === MAX_STATES) states.clear();
   statesByMachine.set(machine, states.set(key, state));
   return state;
@@ -75,7 +95,7 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor has failed';
 
-function limitSnapshot(text: string, { context, show }: Limit): string {
+function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
   const all = revive(JSON.parse(text));
   const hasDetails = show.includes('details');
   const shown = hasDetails ? { ...all } : Object.fromEntries(PUBLIC_FIELDS.map((name) => [name, all[name]]));
@@ -96,10 +116,9 @@ function limitSnapshot(text: string, { context, show }: Limit): string {
   // `withoutTypes` later removes these fields for clients that accept only plain JSON.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
     richText(limitEvent(revive(event), isWhole));
-  const events = [
-    all.event && `,"event":${eventText(all.event, show.includes('events'))}`,
-    all.emitted &&
-      `,"emitted":[${all.emitted.map((one: never) => eventText(one, show.includes('emitted')))}]`,
-  ];
-  return `${richText({ ...shown, event: undefined, emitted: undefined }).slice(0, -1)}${events.join('')}}`;
+  return jsonObject(richText({ ...shown, event: undefined, emitted: undefined }), {
+    event: all.event && eventText(all.event, show.includes('events')),
+    emitted:
+      all.emitted && jsonList(all.emitted.map((one: never) => eventText(one, show.includes('emitted')))),
+  });
 }

@@ -11,6 +11,7 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
+import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import type { ChangeSink } from '../../actors/actor-service.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
@@ -65,7 +66,7 @@ type Options = {
   readonly historyBytes: number;
   readonly keepAliveMs: number;
   /** Formats the `data` field of a server-sent event. `key` is null if the client watches a single key. */
-  readonly formatData?: (change: RecordedChange, key: string | null) => string;
+  readonly formatData?: (change: RecordedChange, key: string | null) => JsonText;
 };
 
 /** How long a browser waits before it reconnects. */
@@ -212,9 +213,8 @@ export class ChangeStreams {
 }
 
 /** Formats the `data` field of the server-sent event for a key that was written or deleted. */
-function formatKeyChange({ value }: RecordedChange, key: string | null): string {
-  const name = key === null ? '' : `"key":${JSON.stringify(key)},`;
-  return `{${name}${value === null ? '"deleted":true' : `"value":${value}`}}`;
+function formatKeyChange({ value }: RecordedChange, key: string | null): JsonText {
+  return jsonObject(key === null ? {} : toJson({ key }), value === null ? { deleted: true } : { value });
 }
 
 class ChangeStream {

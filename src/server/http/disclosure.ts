@@ -1,9 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import type { JsonText } from '../../../machines/json.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
-import { formatSnapshot } from './actor-answers.ts';
+import { formatSnapshot, parseHead } from './actor-answers.ts';
 import { type Ask, type Grant, isDenial, type Limit, UNLIMITED } from './authorization.ts';
 import type { ActorCursors } from './cursors.ts';
 import type { Cursor } from './headers.ts';
@@ -32,7 +33,7 @@ export type Caller = {
 };
 
 /** An actor's snapshot as JSON, before it is redacted for a client. `formatSnapshot` describes the fields. */
-export type Outgoing = { readonly text: string; readonly view?: string; readonly hasTakes?: boolean };
+export type Outgoing = { readonly text: JsonText; readonly view?: JsonText; readonly hasTakes?: boolean };
 
 /** One client's permission to see an actor's current snapshot (`read`) or its earlier steps (`history`). */
 export class Permission {
@@ -65,7 +66,7 @@ export class Permission {
    * Returns a snapshot's JSON, redacted for the client. It is synchronous unless the `authorize` hook must be called.
    * @throws HttpError 401 or 403 if the hook denies this snapshot
    */
-  show(snapshot: Outgoing): string | Promise<string> {
+  show(snapshot: Outgoing): JsonText | Promise<JsonText> {
     if (this.isUnconditional) return this.format(snapshot, null);
     return this.findLimit(snapshot).then((limit) => this.format(snapshot, limit));
   }
@@ -75,7 +76,7 @@ export class Permission {
     return this.isUnconditional ? null : (await this.#ask(view ?? text)).limit;
   }
 
-  format({ text, view, hasTakes }: Outgoing, limit: Limit | null): string {
+  format({ text, view, hasTakes }: Outgoing, limit: Limit | null): JsonText {
     const machine = this.caller.isRich ? this.type.machine : null;
     return formatSnapshot({ machine, limit }, text, view, hasTakes);
   }
@@ -133,9 +134,9 @@ export async function showOutcome(
     view,
     emitted,
     isPresent,
-  }: { readonly view: string; readonly emitted: string; readonly isPresent?: true },
+  }: { readonly view: JsonText; readonly emitted: JsonText; readonly isPresent?: true },
 ): Promise<{ readonly body: string; readonly cursor?: string | undefined }> {
-  const answerWith = (shown: string) => ({ text: answerText(index, shown, 'emitted', emitted), view: shown });
+  const answerWith = (shown: JsonText) => ({ text: answerText(index, shown, emitted), view: shown });
   if (read.isUnconditional) return { body: read.format(answerWith(view), null) };
   try {
     const body = await read.show(answerWith(view));
@@ -143,7 +144,7 @@ export async function showOutcome(
   } catch (error) {
     if (!(error instanceof HttpError)) throw error;
     return {
-      body: read.format(answerWith(isPresent ? viewText(null, 'active', 'null') : view), OUTCOME_ONLY),
+      body: read.format(answerWith(isPresent ? viewText(null, 'active', null) : view), OUTCOME_ONLY),
     };
   }
 }
@@ -165,7 +166,7 @@ type Unseen = {
   /** The index of the actor's latest step or deletion. Later steps need only `read`. It is 0 for a resuming client. */
   readonly last: number;
   /** The snapshot at `last` without its emitted events, which `read` allows. Null if the actor did not exist. */
-  readonly present: string | null;
+  readonly present: JsonText | null;
   readonly history: Permission | null;
 };
 
@@ -198,7 +199,7 @@ export class StreamDisclosure {
    * Returns a step's JSON, redacted for the client, or null to skip the step. If the `authorize` hook must be called
    * first, returns an async function that produces this result.
    */
-  decide(index: number, text: string): string | null | (() => Promise<string | null>) {
+  decide(index: number, text: JsonText): JsonText | null | (() => Promise<JsonText | null>) {
     const [read, unseen] = [this.#read, this.#unseen];
     if (unseen !== null && index < unseen.first) return null;
     if (isDeletion(text)) {
@@ -227,12 +228,12 @@ export class StreamDisclosure {
     return this.#cursors === null || isPast ? String(index) : this.#cursors.issue(index);
   }
 
-  #decideCurrent(text: string): string | (() => Promise<string | null>) {
+  #decideCurrent(text: JsonText): JsonText | (() => Promise<JsonText | null>) {
     return this.#read.isUnconditional ? this.#read.format({ text }, null) : () => this.#showCurrent(text);
   }
 
   /** Redacts a step, or returns null if it is denied. Throws 401 or 403 if the actor's current state is denied too. */
-  async #showCurrent(text: string): Promise<string | null> {
+  async #showCurrent(text: JsonText): Promise<JsonText | null> {
     const shown = await unlessDenied(this.#read.show({ text }));
     if (shown === null) await this.#read.check();
     return shown;
@@ -240,8 +241,8 @@ export class StreamDisclosure {
 }
 
 /** Reports whether a step's JSON describes the deletion of the actor. */
-export function isDeletion(text: string): boolean {
-  return text.startsWith('"value":null', text.indexOf(',') + 1);
+export function isDeletion(text: JsonText): boolean {
+  return parseHead(text).value === null;
 }
 
 /** For a resuming client, finds the steps to hide because they belong to a deleted actor with the same id. */
@@ -272,7 +273,7 @@ async function findUnseen({ caller, type, id }: Permission, after: number): Prom
     // Send the deletion itself to a returning client: it reveals no data, and the client must learn of it.
     first: after === 0 ? deleted + 1 : deleted,
     last: written,
-    present: answerText(written, view, 'emitted', '[]'),
+    present: answerText(written, view, '[]'),
     history: written > after ? await unlessDenied(history.check()) : null,
   };
 }

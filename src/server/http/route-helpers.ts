@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import {
   type EncodedIdempotencyKey,
   ERROR,
@@ -55,18 +56,17 @@ export function parseCondition({ headers }: FastifyRequest): number | null {
 
 /**
  * Sets the headers of a paginated response, and returns its JSON body.
- * @param items the items of the page, each already encoded as JSON
- * @param more extra JSON fields for the body, each preceded by a comma
+ * @param more extra fields for the body
  */
 export function formatPage(
   reply: FastifyReply,
-  items: readonly string[],
+  items: readonly JsonText[],
   next: unknown,
   index: number,
-  more = '',
+  more: JsonFields = {},
 ): string {
   reply.header('actorum-index', index).type('application/json; charset=utf-8');
-  return `{"items":[${items.join()}],"next":${JSON.stringify(next)}${more},"index":${index}}`;
+  return jsonObject({ items: jsonList(items), next: toJson(next), ...more, index });
 }
 
 /** Parses the pagination parameters: the page size `limit`, and the cursor `after`. */

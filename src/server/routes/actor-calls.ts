@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical } from '../../../machines/json.ts';
+import { canonical, jsonObject, toJson } from '../../../machines/json.ts';
 import {
   type ActorOperation,
   decodeIdempotencyKey,
@@ -11,7 +11,7 @@ import type { ActorService } from '../../actors/actor-service.ts';
 import type { Validation } from '../../actors/executor/validation.ts';
 import { type ActorType, knowsEvent } from '../../actors/model/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
-import { answerText, nameOf } from '../../actors/model/record.ts';
+import { nameOf } from '../../actors/model/record.ts';
 import type { Issue } from '../../actors/model/schemas.ts';
 import { buildUnknownEventError } from '../../actors/owner/reads.ts';
 import { traceRequest } from '../../actors/step/actor-monitor.ts';
@@ -162,8 +162,8 @@ async function throwUnknownType({ actors, ask }: Caller, type: string, id?: stri
       : `: the types are ${known}`;
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
   const showsKept = id !== undefined && ask === null && known !== '';
-  const { undelivered = '' } = showsKept ? await readOrFail(actors, type, id, null) : {};
-  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(`{${undelivered}}`));
+  const { undelivered = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(undelivered));
 }
 
 export type ActorRead = {
@@ -182,13 +182,12 @@ export type ActorRead = {
 /** Reads an actor's snapshot, including its timers, invocations and accepted event types. */
 export async function readActor(read: Permission, seen: number | null): Promise<ActorRead> {
   const found = await readOrFail(read.caller.actors, read.type.name, read.id, seen);
-  const { view, takes, details, undelivered = '', written = 0, index } = found;
-  const fields = [JSON.stringify(takes), details, undelivered].filter(Boolean).join();
-  const text =
-    view && (await read.show({ text: answerText(written, view, 'takes', fields), view, hasTakes: true }));
+  const { view, takes, details = '{}', undelivered = '{}', written = 0, index } = found;
+  const whole = view && jsonObject({ index: written }, view, toJson({ takes }), details, undelivered);
+  const text = whole && (await read.show({ text: whole, hasTakes: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
-  const absent = view === null && read.caller.ask === null ? JSON.parse(`{${undelivered}}`) : {};
+  const absent = view === null && read.caller.ask === null ? JSON.parse(undelivered) : {};
   return { text, written, index, cursor, absent };
 }
 

@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
+import { toJson } from '../../../machines/json.ts';
 import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
 import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
@@ -122,7 +123,7 @@ export function addActorRoutes(routes: RouteContext): void {
       parseQuery(request, QUERIES.outbox);
       const { after, limit } = parsePage(request);
       const { items, hasMore, index } = await actors.messages(after, limit);
-      const texts = items.map((message) => JSON.stringify(message));
+      const texts = items.map((message) => toJson(message));
       return formatPage(reply, texts, hasMore ? items.at(-1)?.id : null, index);
     },
   });
@@ -246,7 +247,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
     ),
   );
   const texts = shown.filter((text) => text !== null);
-  return formatPage(reply, texts, hasMore ? items.at(-1)?.index : null, index, `,"truncated":${isTruncated}`);
+  return formatPage(reply, texts, hasMore ? items.at(-1)?.index : null, index, { truncated: isTruncated });
 }
 
 /**
@@ -330,7 +331,7 @@ async function list(
     const page = { after, limit, withRows: isStored };
     const { items, hasMore, index } = await listActors(selection, page);
     const texts = items.map(({ actor, row }) =>
-      JSON.stringify(isStored ? { ...actor, stored: row && encodeRow(row) } : actor),
+      toJson(isStored ? { ...actor, stored: row && encodeRow(row) } : actor),
     );
     return formatPage(reply, texts, hasMore ? buildCursor(items.at(-1)?.position ?? '') : null, index);
   }

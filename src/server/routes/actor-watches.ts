@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { headOf } from '../../../machines/durable/changes.ts';
+import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
@@ -8,7 +8,7 @@ import { isActiveIn } from '../../actors/model/migration.ts';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { isCount, isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
-import { describeState } from '../http/actor-answers.ts';
+import { describeState, type Head, parseHead } from '../http/actor-answers.ts';
 import { type Caller, isDeletion, type Permission, StreamDisclosure } from '../http/disclosure.ts';
 import { type Cursor, etag, parseCursor, parseJsonBody } from '../http/headers.ts';
 import type { RouteContext } from '../http/route-context.ts';
@@ -60,7 +60,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
     hasFailed = true;
   };
-  const send = (at: number, text: string | null) => !hasFailed && (text === null || sink.change(at, text));
+  const send = (at: number, text: JsonText | null) => !hasFailed && (text === null || sink.change(at, text));
   // Reauthorizes the stream if due. It is called on changes too, because a slow client gets no keep-alives.
   const recheckIfDue = () => {
     if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
@@ -73,7 +73,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
       const decision = disclosure.decide(at, data);
       if (typeof decision !== 'function') return send(at, decision);
       isDeciding = true;
-      const finish = (text: string | null) => {
+      const finish = (text: JsonText | null) => {
         isDeciding = false;
         if (send(at, text)) resume();
       };
@@ -93,11 +93,6 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     end: () => sink.end(),
     destroy: () => sink.destroy(),
   };
-}
-
-/** Reads the state value and the status from the JSON of a snapshot whose first field is `index`. */
-function parseHead(text: string): ReturnType<typeof headOf> {
-  return headOf(`{${text.slice(text.indexOf(',') + 1)}`);
 }
 
 /** The maximum number of actors that one stream can watch. Requests for more get 400. */
@@ -205,8 +200,8 @@ export async function watchMany(
     stream.open({
       change(index, data) {
         reached = isDeletion(data) ? index : Number.POSITIVE_INFINITY;
-        const cursor = caller.ask === null ? '' : `,"cursor":"${stream.cursorOf(index)}"`;
-        return offer(`data: {"actor":${actor}${cursor},"snapshot":${data}}\n\n`);
+        const cursor = caller.ask === null ? undefined : toJson(stream.cursorOf(index));
+        return offer(`data: ${jsonObject({ actor, cursor, snapshot: data })}\n\n`);
       },
       progress(index) {
         if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
@@ -276,7 +271,7 @@ export async function waitFor(
   const read = await admit(caller, 'read', type, id);
   const present = await readActor(read, null);
   const isMet = compileCondition(read.type, query);
-  let last: ReturnType<typeof headOf> | null = null;
+  let last: Head | null = null;
   /** Returns true, and sets the response headers, if this snapshot meets the condition. */
   const take = (index: number, text: string): boolean => {
     last = parseHead(text);
@@ -345,10 +340,7 @@ export async function waitFor(
  * Builds a predicate that tests a snapshot against the `state`, `tag` and `status` of a long poll.
  * @throws HttpError 400 if the machine has no such state or tag, because the poll could never succeed
  */
-function compileCondition(
-  { name, machine }: ActorType,
-  query: WaitQuery,
-): (head: ReturnType<typeof headOf>) => boolean {
+function compileCondition({ name, machine }: ActorType, query: WaitQuery): (head: Head) => boolean {
   const { state, tag, status = (state ?? tag) === undefined ? 'done' : undefined } = query;
   checkStatus(status);
   const states = listStates(machine.root).slice(1);

@@ -8,7 +8,7 @@ import { isFields } from '../../protocol/values.ts';
  * and each following line is a `BackupRecord`. The last line holds the SHA-256 of all preceding bytes.
  */
 
-const FORMAT = { format: 'actorum-backup', version: 2 } as const;
+const FORMAT = { format: 'actorum-backup', version: 3 } as const;
 
 /**
  * Yields the contents of a backup file in chunks.

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { parseJson } from '../../../machines/json.ts';
+import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
@@ -46,11 +46,11 @@ export type BatchPorts = {
 /** Collects the response to one call. It implements the methods of `FastifyReply` that the route handlers use. */
 class CallReply {
   status = 200;
-  headers = '';
+  readonly headers: { [name: string]: string } = {};
   body = 'null';
 
   header(name: string, value: string | number): this {
-    this.headers += `,"${name}":${JSON.stringify(String(value))}`;
+    this.headers[name] = String(value);
     return this;
   }
 
@@ -81,7 +81,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     let length = 0;
     let isFull = false;
     const runInGroup = createGroupRunner(ACTOR_READS);
-    const carryOut = async (given: unknown): Promise<string> => {
+    const carryOut = async (given: unknown): Promise<JsonText> => {
       const answer = new CallReply();
       let found: ReturnType<typeof routeCall> | undefined;
       try {
@@ -107,7 +107,11 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
       }
       if (found !== undefined)
         ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);
-      return `{"status":${answer.status},"headers":{${answer.headers.slice(1)}},"body":${answer.body}}`;
+      return jsonObject({
+        status: answer.status,
+        headers: toJson(answer.headers),
+        body: answer.body as JsonText,
+      });
     };
     const { openResponses } = routes;
     openResponses.count += calls.length;
@@ -115,7 +119,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
       () => (openResponses.count -= calls.length),
     );
     reply.type('application/json; charset=utf-8');
-    return `[${answers.join()}]`;
+    return jsonList(answers);
   };
   addClientResource(routes, '/batch', { POST }, { POST: 'read' });
 }

@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { toJson } from '../../../machines/json.ts';
 import {
   type ClientOperation,
   type DeleteOperation,
@@ -162,7 +163,7 @@ async function change(
   if (index === null || outcome.type === 'error') throw failure(outcome);
   reply.header('actorum-index', index).type('application/json; charset=utf-8');
   if (op.type === 'write') reply.header('etag', etag(index));
-  return `{"index":${index}}`;
+  return toJson({ index });
 }
 
 /** Responds with one page of the keys that start with `prefix`. Waits for this node to catch up, then reads locally. */
@@ -176,7 +177,7 @@ async function list(
   await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
   function* texts() {
     for (const { key, value, index } of node.list(prefix, after, limit + 1))
-      yield { key, text: JSON.stringify({ key, value, index }) };
+      yield { key, text: toJson({ key, value, index }) };
   }
   const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
   const next = hasMore ? items.at(-1)?.key : null;

@@ -90,7 +90,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
   }
   yield* all<ActorColumns>(
     'select * from $schema.actor_rows',
-    'octet_length(view) + octet_length(details)',
+    'octet_length(view) + octet_length(details) + octet_length(listing)',
     (columns) => ({
       actor: fromText(columns.name),
       index: columns.index,

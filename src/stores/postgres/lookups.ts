@@ -1,14 +1,16 @@
-import { type ActorSummary, FIELDS_END, readFields } from '../../../machines/durable/changes.ts';
+import type { ActorSummary } from '../../../machines/durable/changes.ts';
+import { decodeListing } from '../../../machines/durable/encoding.ts';
 import {
   type ActorFilter,
   type ActorService,
   describeSummary,
+  type FoundActor,
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
-import { nameOf } from '../../actors/model/record.ts';
+import { nameOf, splitName } from '../../actors/model/record.ts';
 import { type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 
@@ -22,8 +24,14 @@ export const SELECT_GROUPS = `
   select summary, value, status, version, stamp, is_retrying as "isRetrying", sum(count) as count from $schema.summaries
   where type = $1 group by summary, value, status, version, stamp, is_retrying having sum(count) > 0 order by summary`;
 
-/** SQL that selects only the start of the `details` column, which holds the actor's indexed fields. */
-export const FIELDS_COLUMN = `left(details, strpos(details, '${FIELDS_END}') + ${FIELDS_END.length - 1})`;
+/** Converts a row of `actor_rows` to an item of a list that is sorted by id. */
+export function decodeListed({ indexes }: ActorType, columns: ActorColumns, withRows: boolean): FoundActor {
+  const [, id] = splitName(fromText(columns.name));
+  const listing = decodeListing(JSON.parse(columns.listing));
+  const fields = selectCurrentFields(indexes, listing);
+  const actor = { id, ...describeSummary(listing.summary, columns.since_ms), index: columns.index, fields };
+  return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
+}
 
 export function decodeGroup(row: Group): Group {
   return { ...row, value: fromText(row.value), version: fromText(row.version) };
@@ -42,16 +50,12 @@ const LOOKUP = `
     select a.*, not $5 or coalesce(sum(octet_length(view) + octet_length(details)) over (
       order by name rows between unbounded preceding and 1 preceding), 0) <= ${PAGE_CHARACTERS} as fits
     from page, lateral (select * from $schema.actor_rows where name = $1 || page.id offset 0) a)
-  select name, index, since_ms, summary, due_ms, needs_recovery, fits, ${FIELDS_COLUMN} as fields,
+  select name, index, since_ms, due_ms, needs_recovery, fits, listing,
     case when $5 and fits then view end as view, case when $5 and fits then details end as details,
     case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
   from (select) one left join found on true order by name`;
 
-type Row = ActorColumns & {
-  readonly fits: boolean | null;
-  readonly fields: string;
-  readonly groups: readonly Group[] | null;
-};
+type Row = ActorColumns & { readonly fits: boolean | null; readonly groups: readonly Group[] | null };
 
 /**
  * Lists the actors that match the first condition of `filter.where`.
@@ -72,19 +76,13 @@ export async function lookUp(
   const groups = (rows[0]?.groups ?? []).map(decodeGroup);
   const names = filter.where.map(({ name }) => name);
   requireFilled(type, names, groups);
-  const summaries = new Map(expected.map((group) => [group.summary, group]));
+  const summaries = new Set(expected.map(({ summary }) => summary));
   // Repeat the lookup if a new actor group has appeared since `expected` was read, or its actors would be missed.
   const missed = groups.filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
   if (missed.length > 0)
     return lookUp(query, type, filter, { after, limit, withRows }, [...expected, ...missed]);
   const found = rows.filter(({ fits }) => fits !== null);
   const page = found.slice(0, limit).filter(({ fits }) => fits);
-  const items = page.map((columns) => {
-    const id = fromText(columns.name).slice(prefix.length);
-    const group = summaries.get(columns.summary) as Group;
-    const fields = selectCurrentFields(type.indexes, group, readFields(fromText(columns.fields)));
-    const actor = { id, ...describeSummary(group, columns.since_ms), index: columns.index, fields };
-    return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
-  });
+  const items = page.map((columns) => decodeListed(type, columns, withRows));
   return { items, hasMore: found.length > page.length, index: 0 };
 }

@@ -1,4 +1,5 @@
-import { type OutboxMessage, readFields } from '../../../machines/durable/changes.ts';
+import type { OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../machines/operations.ts';
 import {
   type ActorFilter,
@@ -9,7 +10,6 @@ import {
 } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { type HttpError, unavailable } from '../../actors/model/errors.ts';
-import { selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { OwnerHost } from '../../actors/owner/ports.ts';
 import {
@@ -25,15 +25,8 @@ import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
-import { decodeGroup, FIELDS_COLUMN, type Group, lookUp, SELECT_GROUPS, type Select } from './lookups.ts';
-import {
-  type ActorColumns,
-  decodeRowColumns,
-  decodeStepColumns,
-  fromText,
-  partitionOf,
-  toText,
-} from './rows.ts';
+import { decodeGroup, decodeListed, type Group, lookUp, SELECT_GROUPS, type Select } from './lookups.ts';
+import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
 import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Topology } from './worker.ts';
 
@@ -47,7 +40,7 @@ type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
  */
 type Found = { readonly position: number; readonly undelivered: number; readonly oldest: string } & Pick<
   ActorColumns,
-  'index' | 'since_ms' | 'view' | 'details'
+  'index' | 'since_ms' | 'view' | 'details' | 'listing'
 >;
 
 /** The maximum number of lookups that are batched into one SQL query. Further lookups start a new batch. */
@@ -86,9 +79,9 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         latest: number;
         index: number | null;
         before: number;
-        cause: string;
-        view: string;
-        emitted: string;
+        cause: JsonText;
+        view: JsonText;
+        emitted: JsonText;
       };
       const rows = await query<Row>(
         `select a.index as latest, s.index, s.before, s.cause, ${WHOLE_VIEW} as view, s.emitted
@@ -129,13 +122,12 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       const actorType = host.types.get(type) as ActorType;
       if (where !== undefined)
         return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
-      const { indexes } = actorType;
       const [, afterMs = 0, afterId = ''] =
         (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
       const order = beforeMs === undefined ? 'name' : 'since_ms, name';
       const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
-      const rows = await query<ActorColumns & { fits: boolean; fields: string }>(
-        `select name, index, since_ms, summary, due_ms, needs_recovery, fits, ${indexes.marks.size > 0 ? FIELDS_COLUMN : "''"} as fields,
+      const rows = await query<ActorColumns & { fits: boolean }>(
+        `select name, index, since_ms, due_ms, needs_recovery, fits, listing,
            ${withRows ? 'case when fits then view end as view, case when fits then details end as details' : 'null'}
          from (
            select *, ${earlier(withRows ? 'octet_length(view) + octet_length(details)' : '0', order)} <= ${PAGE_CHARACTERS} as fits
@@ -149,19 +141,11 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         toText(prefix + afterId),
         ...(beforeMs === undefined ? [] : [afterMs, beforeMs]),
       );
-      const summaries = new Map(groups.map((group) => [group.summary, group]));
       const page = rows.slice(0, limit).filter(({ fits }) => fits);
       const items = page.map((columns) => {
-        const { name, index, since_ms: sinceMs, summary } = columns;
-        const id = fromText(name).slice(prefix.length);
-        const group = summaries.get(summary) as Group;
-        const fields = selectCurrentFields(indexes, group, readFields(fromText(columns.fields)));
-        const actor = { id, ...describeSummary(group, sinceMs), index, fields };
-        return {
-          actor,
-          position: beforeMs === undefined ? id : `${timeField(sinceMs)}/${id}`,
-          row: withRows ? decodeRowColumns(columns) : null,
-        };
+        const found = decodeListed(actorType, columns, withRows);
+        if (beforeMs === undefined) return found;
+        return { ...found, position: `${timeField(columns.since_ms)}/${found.actor.id}` };
       });
       return { items, hasMore: rows.length > page.length, index: 0 };
     },

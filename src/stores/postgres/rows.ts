@@ -6,9 +6,9 @@ import {
   type OutboxMessage,
   outcomeOf,
   type StoredStep,
-  summaryOf,
 } from '../../../machines/durable/changes.ts';
-import { decodeRow, decodeStep } from '../../../machines/durable/encoding.ts';
+import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../../machines/durable/encoding.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import { DELETED_VIEW } from '../../actors/model/record.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
@@ -49,9 +49,9 @@ export function toText(text: string): string {
     : text;
 }
 
-export function fromText(text: string): string {
+export function fromText<Text extends string>(text: Text): Text {
   if (!text.includes('\x01')) return text;
-  return text.replace(ESCAPED, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16)));
+  return text.replace(ESCAPED, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16))) as Text;
 }
 
 /**
@@ -77,7 +77,6 @@ export function encodeClientId(clientId: string): { readonly key: string; readon
  */
 export type PostgresActor = StoredActor & {
   readonly born: number;
-  readonly summary: ActorSummary;
   readonly key: string;
   readonly base?: Base | undefined;
 };
@@ -93,8 +92,9 @@ export type ActorColumns = {
   readonly due_ms: number | null;
   readonly needs_recovery: boolean;
   readonly summary: string;
-  readonly view: string;
+  readonly view: JsonText;
   readonly details: string;
+  readonly listing: string;
 };
 
 export function decodeActor(columns: ActorColumns): PostgresActor {
@@ -107,17 +107,18 @@ export function decodeActor(columns: ActorColumns): PostgresActor {
     summary: key,
   } = columns;
   const row = decodeRowColumns(columns);
-  return { row, index, sinceMs, firstStep, nextStep, born, summary: summaryOf(row), key };
+  return { row, index, sinceMs, firstStep, nextStep, born, key };
 }
 
 export function decodeRowColumns(
-  columns: Pick<ActorColumns, 'view' | 'details'> & Partial<ActorColumns>,
+  columns: Pick<ActorColumns, 'view' | 'details' | 'listing'> & Partial<ActorColumns>,
 ): ActorRow {
   return {
     view: fromText(columns.view),
     details: fromText(columns.details),
     dueMs: columns.due_ms ?? null,
     needsRecovery: columns.needs_recovery ?? false,
+    ...decodeListing(JSON.parse(columns.listing)),
   };
 }
 
@@ -137,7 +138,11 @@ function encodeOutcome(outcome: Outcome): string {
 export function decodeOutcome(column: string): Outcome {
   if (column.startsWith('{')) return JSON.parse(column);
   const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
-  return { type: 'send_ok', view: text.slice(length), emitted: text.slice(0, length) };
+  return {
+    type: 'send_ok',
+    view: text.slice(length) as JsonText,
+    emitted: text.slice(0, length) as JsonText,
+  };
 }
 
 /** Returns the `type/` prefix of an actor name of the form `type/id`. */
@@ -195,18 +200,8 @@ export class Writes {
     if ('actor' in record) {
       const { actor: name, index, since, steps } = record;
       const row = decodeRow(record.row);
-      const summary = summaryOf(row);
-      const [key, sinceMs] = [groupKey(prefixOf(name), summary), Number(timeField(since))];
-      this.#put(name, null, {
-        row,
-        index,
-        sinceMs,
-        firstStep: steps[0],
-        nextStep: steps[1],
-        born: 0,
-        summary,
-        key,
-      });
+      const [key, sinceMs] = [groupKey(prefixOf(name), row.summary), Number(timeField(since))];
+      this.#put(name, null, { row, index, sinceMs, firstStep: steps[0], nextStep: steps[1], born: 0, key });
     } else if ('history' in record)
       this.#step(record.history, record.index, record.number, record.before, decodeStep(record.step));
     else if ('message' in record) this.#send(record.message, record.index, record.place);
@@ -231,18 +226,10 @@ export class Writes {
         const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
         rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
         rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
+        rows.push(JSON.stringify(encodeListing(row)));
       }
     }
-    for (const {
-      type,
-      summary,
-      count,
-      value,
-      status,
-      version,
-      stamp = '',
-      isRetrying = false,
-    } of this.#counts.values())
+    for (const { type, summary, count, value, status, version, stamp, isRetrying } of this.#counts.values())
       if (count !== 0)
         counts.push(
           type,
@@ -285,10 +272,10 @@ export class Writes {
     own: number,
     before: PostgresActor | null,
   ): PostgresActor {
-    const [now, was] = [summaryOf(row), before?.summary];
-    const isAlike = was !== undefined && isSameSummary(was, now);
-    const summary = isAlike ? was : now;
-    const key = isAlike ? (before as PostgresActor).key : groupKey(prefixOf(name), summary);
+    const { summary } = row;
+    const was = before?.row.summary;
+    const key =
+      before !== null && isSameSummary(was, summary) ? before.key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
     let base = before?.base;
     if (step !== undefined) {
@@ -315,11 +302,11 @@ export class Writes {
       );
     } else if (row.view !== before?.row.view) base = undefined;
     if (emitted !== undefined) index = own;
-    return { row, index, sinceMs, firstStep, nextStep, born, summary, key, base };
+    return { row, index, sinceMs, firstStep, nextStep, born, key, base };
   }
 
   #delete(name: string, index: number, before: PostgresActor): null {
-    this.#step(name, index, -1, before.index, { cause: '', view: DELETED_VIEW, emitted: '[]' });
+    this.#step(name, index, -1, before.index, { cause: '{}', view: DELETED_VIEW, emitted: '[]' });
     this.#discard(name, index, before.nextStep);
     this.#discard(name, index, null);
     return null;
@@ -336,7 +323,7 @@ export class Writes {
       if (actor === null) continue;
       const { key: summary } = actor;
       const count = this.#counts.get(summary) ?? {
-        ...actor.summary,
+        ...actor.row.summary,
         type: toText(prefixOf(name)),
         summary,
         count: 0,

@@ -125,7 +125,9 @@ create table actor_rows (
   name text collate "C" primary key,
   summary text collate "C" not null,
   view text not null,
-  details text not null
+  details text not null,
+  -- The summary and the indexed fields, as the JSON of an EncodedListing.
+  listing text not null
 ) with (fillfactor = 70);
 -- These indexes are partial, so that the planner cannot pick one of them for a lookup by name and scan it whole.
 create index on actor_rows (summary, name) where summary is not null;
@@ -387,12 +389,12 @@ declare
 begin
   if new_rows is not null then
     fields := ${split('new_rows')};
-    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details)
-    ${selectRows("?, ?::smallint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, nullif(?, '')::float8, ?::boolean, ?, ?, ?")}
+    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing)
+    ${selectRows("?, ?::smallint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, ?::bigint, nullif(?, '')::float8, ?::boolean, ?, ?, ?, ?")}
     on conflict (name) do update set
       index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
       since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
-      summary = excluded.summary, view = excluded.view, details = excluded.details;
+      summary = excluded.summary, view = excluded.view, details = excluded.details, listing = excluded.listing;
   end if;
   if deleted is not null then
     fields := ${split('deleted')};
@@ -474,19 +476,19 @@ end $$;
 -- row type would make a call wait for a lock before lock_timeout applies.
 create function load_actors(names text[]) returns table (
   name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
-  due_ms numeric, needs_recovery boolean, summary text, view text, details text
+  due_ms numeric, needs_recovery boolean, summary text, view text, details text, listing text
 ) ${READS_TIMES} as $$
 declare
   bytes int := 0;
 begin
-  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details in
+  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing in
     select n.name,
       coalesce((select starts_with(key, n.name || E'\\n') from requests where key > n.name || E'\\n' order by key limit 1), false),
-      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary, a.view, a.details
+      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary, a.view, a.details, a.listing
     from unnest(names) n (name) left join lateral (select * from actor_rows a where a.name = n.name offset 0) a on true
   loop
     return next;
-    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0);
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details) + octet_length(listing), 0);
     exit when bytes >= ${PART_BYTES};
   end loop;
 end $$;
@@ -674,14 +676,14 @@ end $$;
 
 -- Reads actors for clients. undelivered counts an actor's dead letters, and oldest lists the oldest ones as JSON.
 create function read_actors(names text[], homes smallint[], most int, most_characters int) returns table (
-  "position" bigint, index bigint, since_ms bigint, view text, details text, undelivered bigint, oldest text
+  "position" bigint, index bigint, since_ms bigint, view text, details text, listing text, undelivered bigint, oldest text
 ) ${READS} as $$
 declare
   bytes int := 0;
   own text;
 begin
-  for own, "position", index, since_ms, view, details, undelivered in
-    select names[p.place], p.position, a.index, a.since_ms, a.view, a.details,
+  for own, "position", index, since_ms, view, details, listing, undelivered in
+    select names[p.place], p.position, a.index, a.since_ms, a.view, a.details, a.listing,
       (select count(*) from outbox o where o.receiver = names[p.place] and o.is_undelivered)
     from positions(names, homes) p
     left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
@@ -691,7 +693,7 @@ begin
       oldest := '[' || array_to_string(array(select oldest_messages(own, true, null, null, most, most_characters)), ',') || ']';
     end if;
     return next;
-    bytes := bytes + coalesce(octet_length(view) + octet_length(details), 0) + octet_length(oldest);
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details) + octet_length(listing), 0) + octet_length(oldest);
     exit when bytes >= ${PART_BYTES};
   end loop;
 end $$;
@@ -751,8 +753,8 @@ create view actors as
     substr(name, strpos(name, '/') + 1) as id,
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
     snapshot -> 'output' as output,
-    as_jsonb(nullif(details, '')) ->> 'version' as version,
-    coalesce(as_jsonb(nullif(details, '')) -> 'fields', '{}') as fields,
+    nullif(as_jsonb(listing) ->> 2, '') as version,
+    as_jsonb(listing) -> 5 as fields,
     to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
     to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
     index
@@ -763,7 +765,7 @@ create view history as
     substr(name, strpos(name, '/') + 1) as id,
     s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
-  from steps s join actor_rows a using (name), as_jsonb(${WHOLE_VIEW}) snapshot, as_jsonb('{' || s.cause || '}') step
+  from steps s join actor_rows a using (name), as_jsonb(${WHOLE_VIEW}) snapshot, as_jsonb(s.cause) step
   where s.index >= a.born and s.number >= a.first_step;
 
 create view waiting_events as

@@ -4,9 +4,11 @@ import {
   bytesOf,
   type MailboxCounts,
   type MessageQuery,
+  measureRow,
   type OutboxMessage,
 } from '../../../machines/durable/changes.ts';
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
+import { type JsonText, OMITTED } from '../../../machines/json.ts';
 import type { IdempotencyKey, Outcome } from '../../../machines/operations.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
@@ -164,8 +166,8 @@ export class PostgresStore implements ActorStore {
     holds: (name: string) => this.#partitions.get(partitionOf(name))?.isDraining === false,
     forget: (name: string) => {
       const entry = this.#open.get(name) as Entry;
-      const { view = '', details = '' } = entry.stored?.row ?? {};
-      const bytes = ENTRY_BYTES + view.length + details.length + 8 * (entry.keys?.length ?? 0);
+      const rowBytes = entry.stored ? measureRow(entry.stored.row) : 0;
+      const bytes = ENTRY_BYTES + rowBytes + 8 * (entry.keys?.length ?? 0);
       // lru-cache only updates an entry's size when the value is a new object, so store a copy. Adding `MARGIN_BYTES`
       // avoids another copy each time the actor grows slightly.
       if (bytes > entry.bytes || this.#cache.peek(name) !== entry)
@@ -562,14 +564,14 @@ export class PostgresStore implements ActorStore {
    * idempotency record, so it is read from the actor's history, if that step still exists and is intact.
    */
   async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
-    if (outcome.type !== 'send_ok' || outcome.view !== '') return outcome;
+    if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return outcome;
     const text = `select ${WHOLE_VIEW} as view from $schema.steps s where name = $1 and index = $2`;
     const [step] = await this.#session.retry(() =>
       this.#session
-        .query<{ view: string }>(text, [toText(name), index])
+        .query<{ view: JsonText }>(text, [toText(name), index])
         .catch((error) => (isDamage(error) ? [] : Promise.reject(error))),
     );
-    return { ...outcome, view: fromText(step?.view ?? '') };
+    return { ...outcome, view: fromText(step?.view ?? OMITTED) };
   }
 }
 

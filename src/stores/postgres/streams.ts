@@ -1,3 +1,4 @@
+import type { JsonText } from '../../../machines/json.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { changesGone, HttpError, unavailable } from '../../actors/model/errors.ts';
 import { answerText, nameOf } from '../../actors/model/record.ts';
@@ -21,7 +22,7 @@ type Stream = {
 };
 /** The streams of one actor that have the same cursor. */
 type Group = readonly [Stream, ...Stream[]];
-type Step = { place: number; index: number; before: number; view: string; emitted: string };
+type Step = { place: number; index: number; before: number; view: JsonText; emitted: JsonText };
 type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
@@ -199,7 +200,7 @@ export class StepStreams {
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
-      const text = answerText(step.index, fromText(step.view), 'emitted', fromText(step.emitted));
+      const text = answerText(step.index, fromText(step.view), fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;
         // If steps were deleted before this stream could send them, close the stream. The client gets HTTP 410 when it

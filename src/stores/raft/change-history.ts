@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import { type Json, type JsonText, toJson } from '../../../machines/json.ts';
 
 /** A committed write or deletion of a key. `value` is undefined for a deletion. */
 export type Change = {
@@ -6,14 +6,18 @@ export type Change = {
   readonly index: number;
   readonly value: Json | undefined;
   /** The value, already JSON-encoded. If set, it is used instead of `value`. */
-  readonly text?: string | DeferredText;
+  readonly text?: JsonText | DeferredText;
 };
 
 /** A long text that is built only when a stream needs it. `length` also covers what it holds until then. */
-export type DeferredText = { readonly length: number; build(): string };
+export type DeferredText = { readonly length: number; build(): JsonText };
 
 /** A write or deletion as stored in `ChangeHistory`. `value` is the JSON-encoded value, or null for a deletion. */
-export type RecordedChange = { readonly index: number; readonly key: string; readonly value: string | null };
+export type RecordedChange = {
+  readonly index: number;
+  readonly key: string;
+  readonly value: JsonText | null;
+};
 
 /** A change whose value is built again at each read, so that the history does not hold it. */
 class DeferredChange implements RecordedChange {
@@ -27,7 +31,7 @@ class DeferredChange implements RecordedChange {
     this.#text = text;
   }
 
-  get value(): string {
+  get value(): JsonText {
     return this.#text.build();
   }
 }
@@ -80,7 +84,7 @@ export class ChangeHistory {
   }
 
   add({ index, key, value, text }: Change): RecordedChange {
-    const given = text ?? (value === undefined ? null : JSON.stringify(value satisfies Json));
+    const given = text ?? (value === undefined ? null : toJson(value satisfies Json));
     const isDeferred = typeof given === 'object' && given !== null;
     const entry = isDeferred ? new DeferredChange(index, key, given) : { index, key, value: given };
     this.#open.push(entry);
@@ -122,7 +126,7 @@ export class ChangeHistory {
 
 function unpack(changes: Block['changes']): readonly RecordedChange[] {
   if (typeof changes !== 'string') return changes;
-  return (JSON.parse(changes) as [number, string, string | null][]).map(([index, key, value]) => ({
+  return (JSON.parse(changes) as [number, string, JsonText | null][]).map(([index, key, value]) => ({
     index,
     key,
     value,

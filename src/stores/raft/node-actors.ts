@@ -1,10 +1,6 @@
 import { filter, map, merge, type Observable } from 'rxjs';
-import {
-  type ActorRow,
-  type OutboxMessage,
-  readFields,
-  summaryOf,
-} from '../../../machines/durable/changes.ts';
+import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import {
   type ActorCount,
@@ -77,7 +73,7 @@ export class NodeActors {
     const history = this.#tables.history(key, after);
     function* changes() {
       for (const { index, step } of history.steps())
-        yield { index, key, value: answerText(index, step.view, 'emitted', step.emitted) };
+        yield { index, key, value: answerText(index, step.view, step.emitted) };
     }
     return history.isComplete ? changes() : null;
   }
@@ -96,9 +92,8 @@ export class NodeActors {
     const actorType = this.types.get(type) as ActorType;
     for (const { id, position } of this.#find(actorType, filter, after, limit)) {
       const { row, index, sinceMs } = this.#tables.get(nameOf(type, id)) as StoredActor;
-      const summary = summaryOf(row);
-      const fields = selectCurrentFields(actorType.indexes, summary, readFields(row.details));
-      yield { actor: { id, ...describeSummary(summary, sinceMs), index, fields }, row, position };
+      const fields = selectCurrentFields(actorType.indexes, row);
+      yield { actor: { id, ...describeSummary(row.summary, sinceMs), index, fields }, row, position };
     }
   }
 
@@ -172,15 +167,20 @@ function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, i
   const view = row?.view ?? DELETED_VIEW;
   const text =
     viewDelta === undefined
-      ? answerText(index, view, 'emitted', emitted)
+      ? answerText(index, view, emitted)
       : deferAnswer(index, viewDelta, view.length, emitted);
   return { key: name, index, value: null, text };
 }
 
 /** Streams buffer every step, and few are read. So the buffer shares the base instead of holding a copy of the view. */
-function deferAnswer(index: number, view: VerifiedDelta, viewLength: number, emitted: string): DeferredText {
+function deferAnswer(
+  index: number,
+  view: VerifiedDelta,
+  viewLength: number,
+  emitted: JsonText,
+): DeferredText {
   return {
     length: Math.max(viewLength, view.base.length) + emitted.length,
-    build: () => answerText(index, applyDelta(view.base, view.delta) as string, 'emitted', emitted),
+    build: () => answerText(index, applyDelta(view.base, view.delta) as JsonText, emitted),
   };
 }

@@ -1,6 +1,7 @@
 import { Subject } from 'rxjs';
 import { type ActorChange, bytesOf, countMessage } from '../../../machines/durable/changes.ts';
 import { encodeChange } from '../../../machines/durable/encoding.ts';
+import { OMITTED } from '../../../machines/json.ts';
 import {
   decodeIdempotencyKey,
   type IdempotencyKey,
@@ -289,11 +290,15 @@ export class RaftActors implements ActorHooks {
       const found = key && state.idempotency.find(key);
       if (found === null || found === 'expired') return found;
       const { index, outcome, hash } = found;
-      if (outcome.type !== 'send_ok' || outcome.view !== '') return found;
+      if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return found;
       // The view (the actor's state as clients see it) was too large to store in the idempotency record. Look for it in
       // the actor's history instead.
       const [entry] = tables.history(name, index - 1).steps();
-      return { index, outcome: { ...outcome, view: entry?.index === index ? entry.step.view : '' }, hash };
+      return {
+        index,
+        outcome: { ...outcome, view: entry?.index === index ? entry.step.view : OMITTED },
+        hash,
+      };
     };
     const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};

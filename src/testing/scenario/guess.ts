@@ -1,10 +1,10 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import { type ActorRow, headOf } from '../../../machines/durable/changes.ts';
+import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
 import type { InvocationResult } from '../../actors/model/environment.ts';
-import { listInvocations, nameOf, parseDetails } from '../../actors/model/record.ts';
+import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/model/record.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
 import type { Exported } from '../../runtime/introspection/machines.ts';
 import { copyOf } from '../../runtime/plain-data.ts';
@@ -97,7 +97,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
     if (result.kind !== 'stepped') return false;
     const { row } = result;
     const children = parseDetails(row).children?.map(({ value }) => value);
-    const key = JSON.stringify([headOf(row.view).value, children]);
+    const key = JSON.stringify([row.summary.value, children]);
     const count = visits.get(key) ?? 0;
     visits.set(key, count + 1);
     if (count < CONTEXTS && rows.length < MAX_STATES) rows.push(row);
@@ -110,9 +110,8 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
   );
   take(null, { type: 'create' }, 'create');
   for (const row of rows) {
-    const { value, status } = headOf(row.view);
-    if (status !== 'active') continue;
-    for (const event of listEventTypes(machine, value).filter(isSent)) {
+    if (row.summary.status !== 'active') continue;
+    for (const event of listEventTypes(machine, parseValue(row)).filter(isSent)) {
       // This cause passes the event as it is, so that the reads of its fields show.
       const send = (one: Fields) =>
         take(row, { type: 'invocation', from: null, to: [name], event: one as never }, event);

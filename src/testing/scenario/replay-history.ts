@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
-import type { Json } from '../../../machines/json.ts';
+import { canonical, type Json } from '../../../machines/json.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
 import {
@@ -74,7 +74,11 @@ export function replayHistory(
   if (from !== undefined) {
     const { context = null } = revived(from);
     const data = types.codec.encode({ context }, (path) => `from${path}`);
-    row = buildRow(viewText(from.value, 'active', plainText(context)), { data, ...(version && { version }) });
+    const view = viewText(from.value, 'active', JSON.parse(plainText(context)));
+    row = buildRow(
+      { view, value: canonical(from.value as Json), status: 'active' },
+      { data, ...(version && { version }) },
+    );
   }
   let steps = 0;
   return {

@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import { type ActorRow, headOf, type OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
-import { parseDetails, restingStateOf, splitName } from '../../actors/model/record.ts';
+import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
 import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts';
 import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/persistence.ts';
@@ -39,7 +39,7 @@ export function typeOf({ types }: Scenario, name: string): ActorType {
 
 /** The active states of an actor. */
 export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly AnyStateNode[] {
-  return resolveNodes(typeOf(scenario, name).machine, headOf(row.view).value) ?? [];
+  return resolveNodes(typeOf(scenario, name).machine, parseValue(row)) ?? [];
 }
 
 /** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
@@ -120,7 +120,7 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
   const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, STILL);
   load(live, row);
   live.phase = 'discarded';
-  const snapshot = { ...snapshotOf(live.root), status: headOf(row.view).status } as AnyMachineSnapshot;
+  const snapshot = { ...snapshotOf(live.root), status: row.summary.status } as AnyMachineSnapshot;
   snapshots.set(row, snapshot);
   return snapshot;
 }

@@ -273,9 +273,9 @@ it.each(['rejects', 'resolves'])(
       machineOf({ context: {}, invoke: { src, onDone: {}, onError: { actions: keep } } }),
     ]);
     await owner.create('t/a');
-    const { step, row, emitted = '' } = owner.committed.at(-1) ?? {};
+    const { step, row, emitted = '[]' } = owner.committed.at(-1) ?? {};
     const item = JSON.parse(
-      formatHistoryItem(1, { cause: step?.cause ?? '', view: row?.view ?? '', emitted }),
+      formatHistoryItem(1, { cause: step?.cause ?? '{}', view: row?.view ?? '{}', emitted }),
     );
     const shown = { status: 503, data: { retry: true } };
     expect(item).toMatchObject(

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
 import { decodeChange, encodeChange, encodeRow } from '../../../machines/durable/encoding.ts';
-import type { Json } from '../../../machines/json.ts';
+import type { Json, JsonText } from '../../../machines/json.ts';
 import type { BackupRecord } from '../../../src/protocol/backup.ts';
 import { diffRows } from '../../../src/protocol/delta.ts';
 import { isStateItem } from '../../../src/protocol/state-items.ts';
@@ -37,15 +37,20 @@ const command = fc.oneof(
 );
 
 const HEAD = '{"value":"a","status":"active","context":"';
-const rowOf = (context: string, details = ''): ActorRow => ({
-  view: `${HEAD}${context}"}`,
+const rowOf = (context: string, details = '', n?: number): ActorRow => ({
+  view: `${HEAD}${context}"}` as JsonText,
   details,
   dueMs: null,
   needsRecovery: false,
+  summary: {
+    value: '"a"',
+    status: 'active',
+    version: '',
+    stamp: n === undefined ? '' : 's',
+    isRetrying: false,
+  },
+  fields: n === undefined ? {} : { n },
 });
-/** One actor has an indexed field. */
-const fieldsOf = (name: string, seed: number) =>
-  name === 't/a' ? `{"fields":{"n":${seed % 3}},"stamp":"s","data":` : '';
 const copy = <T>(value: T): T => JSON.parse(JSON.stringify(value));
 
 /** The tables of one node, above a disk that has its latest checkpoint. */
@@ -58,7 +63,13 @@ class Node {
   /** Commits a change as the leader does: with its deltas, and through the log. Returns the row that was applied. */
   commit(name: string, before: ActorRow | undefined, row: ActorRow, step?: ActorChange['step']) {
     const delta = before && diffRows(before, row);
-    const change = { name, timeMs: 0, row, ...(delta && { delta }), ...(step && { step, emitted: '[]' }) };
+    const change = {
+      name,
+      timeMs: 0,
+      row,
+      ...(delta && { delta }),
+      ...(step && { step, emitted: '[]' as const }),
+    };
     const logged = copy(encodeChange(this.tables.dropHeavyDeltas(change)));
     return this.tables.apply(decodeChange(logged), ++this.index).row;
   }
@@ -135,12 +146,15 @@ it('rows and histories are what the owner wrote, after restarts, snapshots and r
           histories.delete(one.actor);
         } else {
           const { actor: name, limit } = one;
-          for (const { view, details, event: cause } of one.writes) {
+          for (const { view, details, event } of one.writes) {
+            const cause = event as JsonText | null;
             const before = rows.get(name);
             const context = before?.view.slice(HEAD.length, -2) ?? '';
             const row = rowOf(
               cause === null ? context : editText(context, view),
-              fieldsOf(name, details.seed) + editText(before?.details.split('"data":').at(-1) ?? '', details),
+              editText(before?.details ?? '', details),
+              // One actor has an indexed field.
+              name === 't/a' ? details.seed % 3 : undefined,
             );
             expect(node.commit(name, before, row, cause === null ? undefined : { cause, limit })).toEqual(
               row,
@@ -149,7 +163,7 @@ it('rows and histories are what the owner wrote, after restarts, snapshots and r
             if (cause === null) continue;
             const all = [
               ...(histories.get(name) ?? []),
-              { index: node.index, step: { cause, view: row.view, emitted: '[]' } },
+              { index: node.index, step: { cause, view: row.view, emitted: '[]' as const } },
             ];
             histories.set(name, all.slice(Math.max(0, all.length - limit)));
           }
@@ -182,7 +196,7 @@ function growOrder(node: Node, steps: number, limit: number): void {
   let context = editText('', { kind: 'replace', at: 0, length: 20_000, seed: 1 });
   for (let seed = 0; seed < steps; seed += 1) {
     context = editText(context, { kind: 'insert', at: 0, length: 50, seed });
-    node.commit('t/a', before, rowOf(context), { cause: 'c', limit });
+    node.commit('t/a', before, rowOf(context), { cause: '{}', limit });
     before = rowOf(context);
   }
 }
@@ -219,11 +233,11 @@ it('a restored history goes on in blocks, and eight short steps make one item', 
       number,
       index: number + 1,
       before: number,
-      step: ['c', rowOf('').view, '[]'],
+      step: ['{}', rowOf('').view, '[]'],
     });
   for (let index = 3; index <= 17; index += 1)
     tables.apply(
-      { name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: { cause: 'c', limit: 16 } },
+      { name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: { cause: '{}', limit: 16 } },
       index,
     );
   expect(Array.from(tables.history('t/a', 0).steps(), ({ index }) => index)).toEqual(

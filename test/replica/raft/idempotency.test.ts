@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import type { JsonText } from '../../../machines/json.ts';
 import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
 import {
   EXPIRY,
@@ -53,7 +54,7 @@ it('no item grows with the long results of a series, and each is repeated alike 
   const outcomeOf = (number: number) => {
     const text = `"${number}${'x'.repeat(10_000)}"`;
     return number % 2 === 0
-      ? ({ type: 'send_ok', view: '{}', emitted: `[${text}]` } as const)
+      ? ({ type: 'send_ok', view: '{}', emitted: `[${text}]` as JsonText } as const)
       : ({ type: 'error', code: 14, text } as const);
   };
   for (let number = 1; number <= 200; number += 1)

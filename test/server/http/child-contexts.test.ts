@@ -1,11 +1,12 @@
 import { expect, it } from 'vitest';
+import { type JsonText, jsonObject } from '../../../machines/json.ts';
 import { buildRow, explainActor, viewText } from '../../../src/actors/model/record.ts';
 import { Codec } from '../../../src/actors/model/values.ts';
 import { formatSnapshot } from '../../../src/server/http/actor-answers.ts';
 
 /** The answer to a read of an actor whose child machines have these contexts. */
-function answerOf(...contexts: unknown[]): string {
-  const view = viewText('open', 'active', '{}');
+function answerOf(...contexts: unknown[]): JsonText {
+  const view = viewText('open', 'active', {});
   const data = new Codec().encode({ children: contexts.map((context) => ({ context })) }, String);
   const children = contexts.map((_, position) => ({
     key: `k${position}`,
@@ -13,7 +14,8 @@ function answerOf(...contexts: unknown[]): string {
     src: 's',
     value: 'on',
   }));
-  return `{"index":1,${view.slice(1, -1)},${explainActor(buildRow(view, { children, data }), 0, 0)}}`;
+  const row = buildRow({ view, value: '"open"', status: 'active' }, { children, data });
+  return jsonObject({ index: 1 }, view, explainActor(row, 0, 0));
 }
 
 const contextsIn = (answer: string) =>

@@ -171,7 +171,8 @@ it('lists and counts the actors that retry an invocation, until it ends', async 
   const job = createMachine(
     {
       context: ({ input }) => ({ ...(input as object), failures: 1 }),
-      meta: { sources: { call: { retries: 100 } } },
+      // The names of the context's field and of the index are also that of an invocation's counter.
+      meta: { sources: { call: { retries: 100 } }, indexes: { failures: () => 2 } },
       initial: 'calling',
       states: {
         calling: { invoke: { src: 'call', input: ({ context }) => context.id }, on: { STOP: 'idle' } },

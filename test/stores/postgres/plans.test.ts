@@ -25,7 +25,7 @@ const MAX_PAGES = 60;
 
 const fill = (first: number, last: number) =>
   [
-    "actor_rows select i, 0, 0, 1, 1, i, i % 4, false, name, 's', '{}', ''",
+    "actor_rows select i, 0, 0, 1, 1, i, i % 4, false, name, 's', '{}', '', '[]'",
     "steps select i, 0, 0, name, '', '', ''",
     'index_entries select name',
     "requests select 1, 1, 1, now(), name, null, ''",
