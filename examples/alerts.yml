@@ -48,7 +48,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Timers would shift by {{ $value | humanizeDuration }} if {{ $labels.instance }} became the leader."
+          summary: "The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from the leader's or the database's."
 
   - name: actorum-postgres
     rules:

@@ -362,4 +362,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/http/disclosure.test.ts',
     title: 'on every route of the OpenAPI document',
   },
+  // A machine without a bug is never suspended.
+  {
+    name: 'an outage counts as a crash of each running invocation',
+    file: 'src/actors/owner/invocations.ts',
+    search: 'isInherited && !executor.mayHaveEndedOwner',
+    replace: 'false',
+    test: 'test/testing/simulator/actor-run.test.ts',
+    title: 'no callback is suspended',
+  },
+  // All open work runs again soon after the last fault.
+  {
+    name: 'callbacks do not start again in a new executor',
+    file: 'src/actors/owner/invocations.ts',
+    search: 'open.actor.name === culprit?.actor && culprit.id === 0',
+    replace: '!open.source.isPromise',
+    test: 'test/testing/simulator/actor-run.test.ts',
+    title: 'no callback is suspended',
+  },
 ];

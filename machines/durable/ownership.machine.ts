@@ -47,7 +47,10 @@ export type OwnershipEvent =
   /** All steps in the surplus are committed. */
   | { readonly type: 'drained' }
   | { readonly type: 'released' }
-  /** The database has refused a statement of the session, or has confirmed none for the length of the lease. */
+  /**
+   * The database has refused a statement of the session, or has confirmed none for the length of the lease. Or the
+   * worker cannot run actors, because its clock is wrong or its executor does not start.
+   */
   | { readonly type: 'lost' }
   | { readonly type: 'stop' };
 

@@ -15,6 +15,7 @@ export type Notice = {
     | 'undelivered event'
     | 'full mailbox'
     | 'actor log'
+    | 'handover'
     | 'clock skew';
   readonly text: string;
   /** The durable actor that it concerns, as `type/id`. */

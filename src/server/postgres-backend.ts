@@ -286,6 +286,11 @@ function createBackend(parts: Parts): OpenBackend {
         gauge('worker_has_lease', '1 if this worker has a session in the database', () =>
           worker.hasLease ? 1 : 0,
         );
+        gauge(
+          'clock_skew_seconds',
+          "How far the database's clock is ahead of this worker's",
+          () => worker.clock.skewMs / 1000,
+        );
         gauge('worker_partitions', 'Partitions that this worker owns', () => worker.partitions);
         counter(
           'worker_lost_sessions_total',
@@ -313,7 +318,8 @@ function addWorkerRoutes(routes: RouteContext, parts: Parts): void {
   const { id, database, worker } = parts;
   const everybody = { GET: null } as const;
   const health = () => {
-    if (worker.failure !== null) throw unavailable(worker.failure);
+    const failure = worker.failure ?? parts.executor.failure;
+    if (failure !== null) throw unavailable(failure);
     return { node: id, store: 'postgres', partitions: worker.partitions };
   };
   const ready = () => {

@@ -1,6 +1,6 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { filter, take } from 'rxjs';
+import { filter, merge, take } from 'rxjs';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
@@ -45,7 +45,8 @@ export async function serve(options: ServeOptions, code: UserCode, log: Logger):
   }
   if (serving === null) return null;
   const { close } = serving;
-  return { ...serving, close: () => close().finally(code.close) };
+  const failures = merge(serving.failures, code.executor.failures);
+  return { ...serving, failures, close: () => close().finally(code.close) };
 }
 
 async function serveStore(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {

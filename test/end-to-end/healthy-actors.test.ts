@@ -1,8 +1,10 @@
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
+import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
 
@@ -10,6 +12,24 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 
 const PATIENCE = { timeout: 100_000, interval: 100 };
 const HEALTHY = 'test/support/healthy.ts';
+
+/** Writes a module whose actors store `price` from an imported file. It does not load while the file `outage` exists. */
+function writeRelease(directory: string, id: string) {
+  const [module, price, outage] = ['shop.mjs', 'price.mjs', 'outage'].map((name) =>
+    join(directory, `${id}-${name}`),
+  ) as [string, string, string];
+  writeFileSync(price, 'export const price = 1;');
+  writeFileSync(
+    module,
+    `import { existsSync } from 'node:fs';
+    import { assign, createMachine } from '${pathToFileURL(createRequire(import.meta.url).resolve('xstate'))}';
+    import { price } from '${pathToFileURL(price)}';
+    if (existsSync(${JSON.stringify(outage)})) throw new Error('a service is down');
+    console.log('loaded in', process.pid);
+    export const shop = createMachine({ id: 'shop', on: { BUY: { actions: assign(() => ({ price })) } } });`,
+  );
+  return { module, price, outage };
+}
 
 describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
   async function plan(ids: readonly string[]) {
@@ -62,5 +82,46 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     await Promise.all(ids.map((id) => client.actor('healthy', id).send({ type: 'WORK', work: 'render' })));
     await expect.poll(listStates, PATIENCE).toEqual(ids.map(() => 'succeeded'));
     expect(nodes.output('n1')).toContain('it has filled the heap');
+  });
+
+  it('a node hands over while its code does not load, and exits if that has changed or is gone', async () => {
+    const ids = ['n1', 'n2', ...(store === 'Raft' ? ['n3'] : [])];
+    const { nodes, client, start } = await plan(ids);
+    await Promise.all(ids.map((id) => start(id, writeRelease(nodes.directory, id).module)));
+    const sick = store === 'Raft' ? await leaderOf(nodes.urls) : 'n1';
+    const { module, price, outage } = writeRelease(nodes.directory, sick);
+    const killExecutor = () =>
+      process.kill(Number([...nodes.output(sick).matchAll(/loaded in (\d+)/g)].at(-1)?.[1]), 'SIGKILL');
+    const expectService = async () => {
+      const bought = await Promise.all(
+        [...'abcdefghij'].map((id) => client.actor('shop', id).send({ type: 'BUY' })),
+      );
+      expect(bought.map(({ context }) => context)).toEqual(Array(10).fill({ price: 1 }));
+    };
+    const expectExit = async () => {
+      await expect.poll(() => nodes.hasEnded(sick), PATIENCE).toBe(true);
+      expect(await nodes.stop(sick)).toBe(1);
+    };
+
+    writeFileSync(outage, '');
+    killExecutor();
+    await expect.poll(() => nodes.output(sick), PATIENCE).toContain('a service is down');
+    await expectService();
+    rmSync(outage);
+    await nodes.ready(sick);
+
+    writeFileSync(price, 'export const price = 2;');
+    killExecutor();
+    await expectService();
+    await expectExit();
+    expect(nodes.output(sick)).toContain('price.mjs has changed or is gone');
+
+    writeRelease(nodes.directory, sick);
+    await start(sick, module);
+    rmSync(module);
+    killExecutor();
+    await expectService();
+    await expectExit();
+    expect(nodes.output(sick)).toContain('shop.mjs has changed or is gone');
   });
 });

@@ -1,4 +1,4 @@
-import { Subject } from 'rxjs';
+import { ReplaySubject, Subject } from 'rxjs';
 import {
   type Ending,
   type ExecutorEffect,
@@ -63,6 +63,8 @@ export const EXECUTOR_TIMEOUT_MS = 5000;
 const MAX_CALLS = 10_000;
 /** The timeout of a call. Without it, promises that never settle would count against `MAX_CALLS` forever. */
 const CALL_MS = 30_000;
+/** A restart that takes longer than this counts as a `problem`. */
+const SLOW_START_MS = 15_000;
 
 const stepper = createStepper(executorMachine);
 
@@ -72,10 +74,11 @@ const stepper = createStepper(executorMachine);
  */
 export class Executor {
   readonly notices = new Subject<Notice>();
+  /** Emits the reason once `fail` has stopped the executor for good. */
+  readonly failures = new ReplaySubject<string>(1);
+  failure: string | null = null;
   /** The number of times that an executor has crashed or was killed, and had to be restarted. */
   restarts = 0;
-  /** The reason why the executor failed to start. Reset to null once an executor has loaded the user's modules. */
-  problem: string | null = null;
   /** Set when the node begins to shut down. From then on, failed and new promises are left to the next owner. */
   isDraining = false;
   readonly #launch: Launch;
@@ -84,6 +87,8 @@ export class Executor {
   readonly #chart = new ChartActor('executor', stepper);
   readonly #calls = new TransientMap<number, PendingCall>();
   readonly #onStopped: (() => void)[] = [];
+  /** The reason why the latest executor failed to start. Null once one has loaded the user's modules. */
+  #startError: string | null = null;
   #link: Link | null = null;
   #owner: ExecutorOwner | null = null;
   /** Whether the current executor has run steps or invocations. If so, it is replaced when the owner detaches. */
@@ -106,6 +111,18 @@ export class Executor {
   /** Whether an executor is running and accepts commands. */
   get isRunning(): boolean {
     return this.#isRunning;
+  }
+
+  /** The reason why this node cannot run the user's code, and should leave its actors to other nodes; otherwise null. */
+  get problem(): string | null {
+    if (this.#isRunning) return null;
+    const { hasLoaded, ticks } = this.#chart.snapshot.context;
+    const isSlow = hasLoaded && ticks * TICK_MS >= SLOW_START_MS;
+    return (
+      this.failure ??
+      this.#startError ??
+      (isSlow ? `the executor has not started within ${SLOW_START_MS} ms` : null)
+    );
   }
 
   /** Whether the user's code may have ended the actors' previous owner. Code in a process of its own cannot. */
@@ -147,7 +164,7 @@ export class Executor {
   /** Calls the function named `method` in the executor. The argument and `T` are not checked against its signature. */
   call<T>(method: string, argument: unknown, done: (returned: Returned<T>) => void): void {
     if (this.#chart.snapshot.status !== 'active')
-      return done({ failure: 'the node has stopped', isLost: true });
+      return done({ failure: this.failure ?? 'the node has stopped', isLost: true });
     if (this.problem !== null) return done({ failure: this.problem, isLost: true });
     if (this.#calls.size >= MAX_CALLS) return done({ failure: 'too many calls wait', isLost: true });
     const command = { type: 'call', id: this.createId(), method, argument } as const;
@@ -166,6 +183,14 @@ export class Executor {
     if (this.#chart.snapshot.status !== 'active') return done();
     this.#onStopped.push(done);
     this.#tell({ type: 'stop' });
+  }
+
+  /** Stops the executor, because this node must not run the user's code any more. `reason` tells the operator why. */
+  fail(reason: string): void {
+    if (this.#chart.snapshot.status !== 'active' || this.failure !== null) return;
+    this.failure = reason;
+    this.stop();
+    this.failures.next(reason);
   }
 
   #tell(event: ExecutorEvent): void {
@@ -224,7 +249,7 @@ export class Executor {
   /** Starts using a new executor, and resends the calls that the previous executor left unanswered. */
   #resume(): void {
     this.#isRunning = true;
-    this.problem = null;
+    this.#startError = null;
     const calls = [...this.#calls.values()].map(({ command }) => command);
     this.#commands = [...this.#commands.filter(({ type }) => type !== 'call'), ...calls];
     this.flush();
@@ -266,9 +291,9 @@ export class Executor {
   }
 
   #complain({ reason }: Ending): void {
-    this.problem = `the executor cannot start: ${reason}`;
-    emit(this.notices, { kind: 'executor', text: this.problem });
-    this.#failCalls(this.problem);
+    this.#startError = `the executor cannot start: ${reason}`;
+    emit(this.notices, { kind: 'executor', text: this.#startError });
+    this.#failCalls(this.#startError);
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Ending, Task } from '../../../machines/durable/executor.machine.ts';
+import type { CodeVersion } from './code-version.ts';
 import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';
 
@@ -24,8 +25,6 @@ export type ExecutorSettings = {
   readonly timeoutMs: number;
   /** Whether to tell the node about every task switch, so that it can identify the task behind a sudden crash. */
   readonly reportsTasks: boolean;
-  /** Whether to list the files of the loaded modules. */
-  readonly listsModules: boolean;
 };
 
 export type ToExecutor =
@@ -35,7 +34,7 @@ export type ToExecutor =
   | { readonly type: 'finish' };
 
 export type FromExecutor =
-  | { readonly type: 'loaded'; readonly outline: Outline; readonly modules: readonly string[] }
+  | { readonly type: 'loaded'; readonly outline: Outline; readonly version: CodeVersion }
   /** Reports that the user's modules are invalid, with the message and hint of the `UsageError`. */
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }
   | { readonly type: 'reports'; readonly reports: readonly EncodedReport[] };

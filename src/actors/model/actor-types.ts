@@ -137,10 +137,8 @@ export class ActorTypes {
    * A hash of the versions, states, timers, invocations and names of all machines. If a stored actor has the same
    * fingerprint, no deploy has changed these, so the actor can be loaded as it is.
    */
-  fingerprint: number;
-  /** Counts the calls of `replace`, so that other code can detect that the machines were reloaded. */
-  replacements = 0;
-  #types = new Map<string, ActorType>();
+  readonly fingerprint: number;
+  readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
 
   /**
@@ -167,13 +165,6 @@ export class ActorTypes {
       }
     }
     this.fingerprint = hash(0, JSON.stringify(this.#listKnownMachines().map((one) => this.#describe(one))));
-  }
-
-  /** Replaces all machines with those of `other`. Needed when a restarted executor has loaded changed files. */
-  replace(other: ActorTypes): void {
-    this.#types = other.#types;
-    this.fingerprint = other.fingerprint;
-    this.replacements += 1;
   }
 
   get all(): readonly ActorType[] {

@@ -31,8 +31,8 @@ export class IndexFill {
   readonly #queue: JobQueue;
   #sweep: Sweep | null = null;
   #latest: readonly string[] = [];
-  /** The number of partition takeovers plus code reloads when the backfill started. A change restarts the backfill. */
-  #changes = -1;
+  /** The number of partition takeovers when the backfill started. A change restarts the backfill. */
+  #adoptions = -1;
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
     this.#store = store;
@@ -40,11 +40,11 @@ export class IndexFill {
     this.#queue = queue;
   }
 
-  /** Starts a backfill, unless no actors were taken over and no code was reloaded since the previous call. */
+  /** Starts a backfill, unless no actors were taken over since the previous call. */
   start(): void {
-    const changes = (this.#store.share?.adoptions() ?? 0) + this.#host.types.replacements;
-    if (changes === this.#changes) return;
-    this.#changes = changes;
+    const adoptions = this.#store.share?.adoptions() ?? 0;
+    if (adoptions === this.#adoptions) return;
+    this.#adoptions = adoptions;
     this.#beginSweep(true, 0);
   }
 

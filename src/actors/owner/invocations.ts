@@ -253,6 +253,7 @@ export class Invocations {
   windDown(isLeaving: (name: string) => boolean): boolean {
     this.#isLeaving = isLeaving;
     this.#unpark();
+    if (this.#host.executor.problem !== null) return false;
     return this.#listOpen().some(({ actor, source, phase }) => {
       if (!source.isPromise || phase === 'waiting' || !isLeaving(actor.name)) return false;
       return phase !== 'ended' || this.#host.isBusy(actor.name);

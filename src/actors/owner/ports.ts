@@ -43,6 +43,9 @@ export const START_SHARE = 0.9;
  */
 export const STOP_TIMEOUT_MS = 6000;
 
+/** A node runs no actors while its wall clock differs by more than this from the database's, or from a majority's. */
+export const MAX_SKEW_MS = 5000;
+
 /** Counts of outstanding work, exported as metrics. */
 export type Backlog = {
   /**

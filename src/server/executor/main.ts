@@ -1,8 +1,6 @@
 import { writeSync } from 'node:fs';
-import inspector, { Session } from 'node:inspector';
-import { createRequire } from 'node:module';
-import { isAbsolute } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import inspector from 'node:inspector';
+import { readLoadedVersion } from '../../actors/executor/code-version.ts';
 import { decodeCommand, encodeReport } from '../../actors/executor/encoding.ts';
 import {
   type ExecutorSettings,
@@ -77,7 +75,7 @@ function delayMessages(): void {
   });
 }
 
-function serve(types: ActorTypes): void {
+async function serve(types: ActorTypes): Promise<void> {
   const tracker = new TaskTracker(settings.reportsTasks ? writeNote : null);
   const runner: Runner = new Runner({
     types,
@@ -114,12 +112,9 @@ function serve(types: ActorTypes): void {
     tracker.onLoopTurn();
     timers.set('loop turn', LOOP_TURN_MS, countTurn);
   };
+  const version = await readLoadedVersion();
   timers.set('loop turn', 0, countTurn);
-  send({
-    type: 'loaded',
-    outline: describeTypes(types),
-    modules: settings.listsModules ? listModules() : [],
-  });
+  send({ type: 'loaded', outline: describeTypes(types), version });
 }
 
 /** Shuts the executor down: stops the invocations, runs the user's SIGTERM handlers, and exits shortly after. */
@@ -131,20 +126,4 @@ function finish(runner: Runner): void {
   timers.set('exit', hasHandlers ? EXIT_MS.withHandlers : EXIT_MS.withoutHandlers, () => process.exit(0));
   runner.close();
   process.emit('SIGTERM', 'SIGTERM');
-}
-
-/** Lists the files of the user's loaded modules. It uses the inspector, as Node.js has no API that lists ES modules. */
-function listModules(): readonly string[] {
-  const files = new Set(Object.keys(createRequire(import.meta.url).cache));
-  const session = new Session();
-  session.connect();
-  session.on('Debugger.scriptParsed', ({ params: { url } }) =>
-    files.add(url.startsWith('file:') ? fileURLToPath(url) : url),
-  );
-  session.post('Debugger.enable');
-  session.disconnect();
-  const own = fileURLToPath(new URL('.', import.meta.url));
-  return [...files].filter(
-    (file) => isAbsolute(file) && !file.includes('node_modules') && !file.startsWith(own),
-  );
 }

@@ -1,4 +1,6 @@
+import { fileURLToPath } from 'node:url';
 import { ExecutorProcess, type ProcessListener } from '../../actors/executor/child-process.ts';
+import { findChangeOnDisk, findReplacedFile } from '../../actors/executor/code-version.ts';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../actors/executor/in-process.ts';
 import { buildOutlinedTypes } from '../../actors/executor/outline.ts';
@@ -66,7 +68,7 @@ export type Debuggable = {
 /**
  * Runs the machines of these modules in an executor process. If the modules export an `authorize` hook, it runs in a
  * second process, so that requests are still authorized while an actor blocks the first.
- * @param isDev if true, the loaded modules are listed, and the hook runs in the first process, for debugging
+ * @param isDev if true, the hook runs in the first process, for debugging
  * @throws UsageError if the modules cannot be loaded
  */
 export async function runInChildProcess(
@@ -75,39 +77,41 @@ export async function runInChildProcess(
   log: Logger,
   isDev = false,
 ): Promise<UserCode & Debuggable> {
-  let types: ActorTypes | undefined;
-  const main = await startExecutor(files, options, isDev, ({ outline }) => {
-    const loaded = buildOutlinedTypes(outline);
-    if (types !== undefined && types.fingerprint !== loaded.fingerprint)
-      log.warn(`the restarted executor has loaded changed machines from ${files.join(', ')}`);
-    types ??= loaded;
-    types.replace(loaded);
-  });
+  const main = await startExecutor(files, options, null);
   const { hasHook } = main.loaded.outline;
   const guard =
     hasHook && !isDev
-      ? await startExecutor(files, options, false, () => {}).catch(async (error) => {
+      ? await startExecutor(files, options, main.loaded).catch(async (error) => {
           await stop(main.executor);
           throw error;
         })
       : main;
-  if (guard !== main) guard.executor.notices.subscribe((notice) => logNotice(log, notice));
+  if (guard !== main) {
+    guard.executor.notices.subscribe((notice) => logNotice(log, notice));
+    guard.executor.failures.subscribe((reason) => main.executor.fail(reason));
+  }
+  const own = fileURLToPath(new URL('.', import.meta.url));
   return {
-    types: types as ActorTypes,
+    types: buildOutlinedTypes(main.loaded.outline),
     executor: main.executor,
     hook: hasHook ? createRemoteHook(guard.executor) : null,
-    modules: main.loaded.modules,
+    modules: [...main.loaded.version.keys()].filter(
+      (file) => !file.includes('node_modules') && !file.startsWith(own),
+    ),
     inspect: main.inspect,
     close: async () => void (await Promise.all([stop(main.executor), stop(guard.executor)])),
   };
 }
 
-/** Starts an executor process, and resolves when it has loaded the modules. `onLoad` is also called after each restart. */
+/**
+ * Starts an executor process, and resolves when it has loaded the modules. A node runs one version of the code, so the
+ * executor fails for good if a restart finds another version on disk.
+ * @param expected what the node's first executor has loaded, or null if this is the first
+ */
 function startExecutor(
   files: readonly string[],
   { stepTimeoutMs, executorTimeoutMs: timeoutMs, logLevel, logFormat }: Options,
-  listsModules: boolean,
-  onLoad: (loaded: Loaded) => void,
+  expected: Loaded | null,
 ): Promise<{
   readonly executor: Executor;
   readonly loaded: Loaded;
@@ -122,13 +126,24 @@ function startExecutor(
     child?.post({ type: 'inspect', ...address });
   };
   return new Promise((resolve, reject) => {
+    let first = expected;
+    const refuse = (changed: string) => {
+      const problem = `${changed} has changed or is gone since this node started, and a node runs one version of the code`;
+      const hint = 'restart the node to deploy what is on disk';
+      executor.fail(`${problem}; ${hint}`);
+      reject(new UsageError(problem, hint));
+    };
     const launch: Launch = (listener, reportsTasks) => {
+      let hasLoaded = false;
       child = new ExecutorProcess(
-        { files, stepTimeoutMs, timeoutMs, reportsTasks, listsModules },
+        { files, stepTimeoutMs, timeoutMs, reportsTasks },
         {
           ...listener,
           onLoad(loaded) {
-            onLoad(loaded);
+            hasLoaded = true;
+            first ??= loaded;
+            const changed = findChange(first, loaded);
+            if (changed !== undefined) return refuse(changed);
             if (inspected !== null) inspect(inspected);
             listener.onLoad();
             resolve({ executor, loaded, inspect });
@@ -137,6 +152,9 @@ function startExecutor(
           onOutput: (text, stream) => output[stream === 'stdout' ? 'info' : 'warn'](text, { stream }),
           onEnd(ending) {
             listener.onEnd(ending);
+            // Unchanged modules get further attempts, because they may need a service that is down.
+            if (!hasLoaded && first !== null && executor.problem !== null)
+              void findChangeOnDisk(first.version).then((file) => file && refuse(file));
             reject(
               new UsageError(`${files.join(', ')} cannot be loaded: ${ending.reason}`, 'correct the module'),
             );
@@ -147,6 +165,16 @@ function startExecutor(
     };
     const executor = new Executor(launch, { timers: new NamedTimers(), defer: afterThisTurn }, timeoutMs);
   });
+}
+
+/** Names what differs between two loads of the modules. Equal files can still build other machines from other data. */
+function findChange(first: Loaded, { version, outline }: Loaded): string | undefined {
+  const file = findReplacedFile(first.version, version);
+  if (file !== undefined) return file;
+  if (outline.hasHook !== first.outline.hasHook) return 'the authorize hook';
+  return outline.fingerprint === first.outline.fingerprint
+    ? undefined
+    : `a machine of ${outline.files.join(', ')}`;
 }
 
 function stop(executor: Executor): Promise<void> {

@@ -21,6 +21,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
   const checkHealth = () => {
     const { failure, role, leader, term } = node.status();
     if (failure !== null) throw unavailable(failure);
+    if (node.executor.failure !== null) throw unavailable(node.executor.failure);
     return { node: node.id, role, leader, term };
   };
   const everybody = { GET: null } as const;
@@ -34,7 +35,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
       GET: async () => {
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
-        const { problem } = routes.actors.executor;
+        const problem = node.executor.problem ?? node.actors.obstacle;
         if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
         // Give up after `READY_MS`, because load balancers do not wait long for a readiness probe.

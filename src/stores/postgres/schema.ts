@@ -248,7 +248,7 @@ end $$;
 
 create function topology() returns json ${READS} as $$ begin
   return (select json_build_object(
-    'version', version, 'cluster', cluster,
+    'version', version, 'cluster', cluster, 'nowMs', round(extract(epoch from clock_timestamp()) * 1000),
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
     'sessions', (select coalesce(json_agg(json_build_object(

@@ -19,6 +19,7 @@ import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { DatabaseClock } from './database-clock.ts';
 import { encodeClientId, PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
@@ -30,6 +31,8 @@ import { PostgresStore } from './store.ts';
 export type Topology = {
   readonly version: number;
   readonly cluster: string;
+  /** The time on the database's clock, in Unix milliseconds. */
+  readonly nowMs: number;
   /**
    * Ranges of commit indexes that were skipped after a database restart, failover or restore. The database has no
    * commits in these ranges.
@@ -116,7 +119,7 @@ export class Worker {
   /** Emits an error message once if the worker fails permanently. The message tells the operator what to do. */
   readonly failures = new ReplaySubject<string>(1);
   failure: string | null = null;
-  /** The reason why the database is currently unavailable, or null if it is available. */
+  /** The reason why this worker currently cannot use the database, or null if it can. */
   outageReason: string | null = null;
   /**
    * Counters for metrics: how often this worker lost its session, and how often the database lost confirmed commits.
@@ -124,6 +127,7 @@ export class Worker {
   readonly counts = { lostSessions: 0, rollbacks: 0 };
   /** Emits the duration of each commit, in milliseconds. */
   readonly commitTimes = new Subject<number>();
+  readonly clock = new DatabaseClock();
   readonly #code: Code;
   readonly #options: WorkerOptions;
   readonly #chart = new ChartActor('ownership', stepper);
@@ -143,6 +147,7 @@ export class Worker {
   #announcedMs = Number.NEGATIVE_INFINITY;
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
+  #hasLoggedObstacle = false;
   #isAwake = false;
   #isLeaving = false;
   /** The time at which this worker began waiting for running promises before a handover; null if it is not waiting. */
@@ -304,11 +309,47 @@ export class Worker {
     }
   }
 
+  /** Why this worker must own no partitions; otherwise null. */
+  get #obstacle(): string | null {
+    return this.#options.executor.problem ?? this.clock.problem;
+  }
+
+  /** Reads the database's clock, and reports whether this worker may join. */
+  async #checkFitness(): Promise<boolean> {
+    const { database, log } = this.#options;
+    try {
+      await this.clock.read(() => database.call<Topology | null>('topology'));
+    } catch (error) {
+      if (!(error instanceof DatabaseFailure)) throw error;
+      this.#onStatement(error);
+      return false;
+    }
+    const obstacle = this.#obstacle;
+    if (obstacle !== null) {
+      this.outageReason = `this worker takes no partitions: ${obstacle}`;
+      if (!this.#hasLoggedObstacle) log.warn(this.outageReason);
+    }
+    this.#hasLoggedObstacle = obstacle !== null;
+    return obstacle === null;
+  }
+
+  /** Gives up all partitions at once. Uncommitted steps are discarded, as they may have a wrong time. */
+  #resign({ session }: Ownership, obstacle: string): void {
+    const { database, log } = this.#options;
+    log.warn(`this worker gives up its ${counted(this.partitions, 'partition')}: ${obstacle}`);
+    this.outageReason = `this worker takes no partitions: ${obstacle}`;
+    this.#hasLoggedObstacle = true;
+    this.#tell({ type: 'lost' });
+    // If this fails, the other workers take over when the lease expires.
+    database.call('end_sessions', [session.id]).catch(() => {});
+  }
+
   async #join(): Promise<void> {
     const { id, process, database, leaseMs, log } = this.#options;
     const address = await this.#options.address;
     if (address === null) return this.#tell({ type: 'join.failed' });
     this.#reader = null;
+    if (!(await this.#checkFitness())) return this.#tell({ type: 'join.failed' });
     const [own, sentMs] = [randomId(), monotonicMs()];
     const values = [
       own,
@@ -403,7 +444,10 @@ export class Worker {
       this.#isAwake = false;
       // Check the lease explicitly: after a process pause, this callback may run before the lease expiry timer fires.
       if (!this.hasLease) return;
-      const { owner, store } = this.#ownership as Ownership;
+      const ownership = this.#ownership as Ownership;
+      const obstacle = this.#obstacle;
+      if (obstacle !== null) return this.#resign(ownership, obstacle);
+      const { owner, store } = ownership;
       owner.work(countTurns(owner.queued, store.isCommitting));
     });
   }
@@ -411,12 +455,14 @@ export class Worker {
   async #renew({ session, store, owner }: Ownership): Promise<void> {
     const { database, leaseMs } = this.#options;
     const topology = await session.callAndRenew(() =>
-      database.call<Topology | null>(
-        'renew',
-        session.id,
-        leaseMs,
-        session.confirmedIndex,
-        JSON.stringify(owner.fullMailboxes),
+      this.clock.read(() =>
+        database.call<Topology | null>(
+          'renew',
+          session.id,
+          leaseMs,
+          session.confirmedIndex,
+          JSON.stringify(owner.fullMailboxes),
+        ),
       ),
     );
     const { version, cluster, sessions, owners } = topology;

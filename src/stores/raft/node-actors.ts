@@ -49,6 +49,11 @@ export class NodeActors {
     return this.#durable.backlog;
   }
 
+  /** Why this node runs no actors although it is the leader; otherwise null. */
+  get obstacle(): string | null {
+    return this.#durable.obstacle;
+  }
+
   /**
    * Reads an actor from local state. Returns null if the actor must first be migrated to the current version of its
    * machine, which only the leader may do.

@@ -3,7 +3,7 @@ import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines
 import { type ClientOperation, ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { matchOf } from '../../../machines/raft/members-reply.ts';
-import { isVoter } from '../../../machines/raft/membership.ts';
+import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
@@ -27,6 +27,7 @@ import { ClockSkew } from './clock-skew.ts';
 import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
 import type { NodeStatus, StoredItem } from './served-node.ts';
+import { StepDown } from './step-down.ts';
 
 /**
  * The dependencies that the host injects into a `ClusterNode`: the replica's clocks, timers and network, plus what is
@@ -99,6 +100,7 @@ export class ClusterNode implements NodeCore {
   readonly #member: Member;
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
+  readonly #stepDown: StepDown;
   readonly #open = new TransientMap<number, (answer: Answer) => void>();
   /** The client requests that are queued for the next batch. */
   #requests: ClientRequest[] = [];
@@ -140,9 +142,27 @@ export class ClusterNode implements NodeCore {
     const observe = (step: ActorStep) => emit(streams.steps, step);
     const observer = () => (streams.steps.observed ? observe : null);
     const lacksSpace = () => this.lacksSpace();
-    const host = { ...ports, types, notify, observer, lacksSpace, wake: () => this.#endTurnSoon() };
+    const hasActors = types.names.length > 0;
+    const agrees = (node: string) => node === id || this.#skew.agreesWith(node);
+    const hasTrustedClock = () => !hasActors || isQuorum(replica.raft.snapshot.context.membership, agrees);
+    const host = {
+      ...ports,
+      types,
+      notify,
+      observer,
+      lacksSpace,
+      hasTrustedClock,
+      wake: () => this.#endTurnSoon(),
+    };
     const nonce = (options.epochNonce ?? options.nonce ?? options.seed).toString(36).padStart(7, '0');
     this.#durable = new RaftActors(id, replica, streams, host, nonce);
+    this.#stepDown = new StepDown({
+      id,
+      notify,
+      nowMs: ports.nowMs,
+      status: () => this.status(),
+      transferTo: (to) => this.ask({ type: 'transfer_leadership', to }, 0, () => {}),
+    });
     this.leaderChanges = streams.leaderChanges.asObservable();
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
@@ -346,6 +366,7 @@ export class ClusterNode implements NodeCore {
       if (this.#messages.length > 0 || (!isLingering && this.#requests.length > 0)) this.#endTurnSoon();
       this.#durable.work();
       this.replica.endTurn();
+      this.#stepDown.check(this.#durable.obstacle);
     });
   }
 

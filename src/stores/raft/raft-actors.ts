@@ -11,10 +11,11 @@ import {
   type StepLogOperation,
 } from '../../../machines/operations.ts';
 import type { Entry, OwnerRequest } from '../../../machines/raft/events.ts';
+import { lastIndex } from '../../../machines/raft/log.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import { type Backlog, type OwnerHost, START_SHARE } from '../../actors/owner/ports.ts';
+import { type Backlog, MAX_SKEW_MS, type OwnerHost, START_SHARE } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildReadOutcome,
@@ -49,7 +50,14 @@ const MAX_EARLY = 20_000;
  */
 const REBUILT_SHARE = 1 / 32;
 
-/** A request for an actor, and the wall-clock deadline for starting its step. */
+type RaftHost = OwnerHost & {
+  /** Monotonic time in milliseconds. */
+  nowMs(): number;
+  /** Whether a majority of the voters, counting this node, has about the same wall-clock time as this node. */
+  hasTrustedClock(): boolean;
+};
+
+/** A request for an actor, and the deadline for starting its step, on the monotonic clock. */
 type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
 
 /** The state that this node keeps while it runs the actors as the leader of one term. */
@@ -80,7 +88,7 @@ export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: AppliedChange; readonly index: number }>();
   readonly #replica: RaftReplica;
-  readonly #host: OwnerHost;
+  readonly #host: RaftHost;
   readonly #nonce: string;
   /** The term in which this node is currently the leader, or null if it is not the leader. */
   #ledTerm: number | null = null;
@@ -88,13 +96,15 @@ export class RaftActors implements ActorHooks {
   #ownership: Ownership | null = null;
   #results: Result[] = [];
   /**
-   * Incremented whenever a backup restore starts or ends. Each time the leader starts the actors, it needs a unique
-   * epoch string. A restore restarts them without changing the Raft term, so the epoch also includes this counter.
+   * Each time the leader starts the actors, it needs a unique epoch string. A backup restore or a wrong clock restarts
+   * them without changing the Raft term, so the epoch also includes this counter.
    */
-  #restores = 0;
+  #restarts = 0;
+  /** The log index up to which an earlier owner of the current term may have written. The next one must apply it first. */
+  #inheritedIndex = 0;
 
   /** @param nonce a random string that differs each time the node starts */
-  constructor(id: string, replica: RaftReplica, streams: Streams, host: OwnerHost, nonce: string) {
+  constructor(id: string, replica: RaftReplica, streams: Streams, host: RaftHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
     this.#nonce = nonce;
@@ -104,7 +114,7 @@ export class RaftActors implements ActorHooks {
     listen(streams.applied, () => this.#answer());
     listen(replica.ownerRequests, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
-      const endMs = host.wallMs() + START_SHARE * replica.requests.deadlineMs;
+      const endMs = host.nowMs() + START_SHARE * replica.requests.deadlineMs;
       const timed = requests.map((request) => ({ request, startByMs: endMs - request.ageMs }));
       if (this.#ownership !== null) this.#submit(this.#ownership, timed);
       else if (this.#early.length < MAX_EARLY) this.#early.push(...timed);
@@ -123,13 +133,23 @@ export class RaftActors implements ActorHooks {
     return this.#ownership?.owner.backlog ?? null;
   }
 
+  /** Why this node runs no actors although it is the leader; otherwise null. */
+  get obstacle(): string | null {
+    if (this.#ledTerm === null) return null;
+    if (this.#host.hasTrustedClock()) return this.#host.executor.problem;
+    return `no majority of the voters has a clock within ${MAX_SKEW_MS} ms of this node's; synchronize the clocks`;
+  }
+
   /**
    * Runs pending actor work and appends the resulting writes to the log. Not re-entrant. The caller must call
    * `replica.endTurn` afterwards to flush the writes.
    */
   work(): void {
     this.#answer();
-    const { appliedTerm, isRestoring } = this.#replica.state;
+    if (this.#ledTerm === null) return;
+    if (!this.#host.hasTrustedClock()) return this.#interrupt();
+    const { appliedTerm, appliedIndex, isRestoring } = this.#replica.state;
+    if (appliedIndex < this.#inheritedIndex) return;
     if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring)
       this.#beginOwnership(appliedTerm);
     const ownership = this.#ownership;
@@ -168,7 +188,7 @@ export class RaftActors implements ActorHooks {
    * starts them again in the same term once the restore is over.
    */
   onRestore(): void {
-    this.#restores += 1;
+    this.#restarts += 1;
     this.#endOwnership();
   }
 
@@ -236,7 +256,16 @@ export class RaftActors implements ActorHooks {
   #lead(term: number | null): void {
     if (term === this.#ledTerm) return;
     this.#ledTerm = term;
+    this.#inheritedIndex = 0;
     this.#early = [];
+    this.#endOwnership();
+  }
+
+  /** Stops the actors within a term. Steps that are not in the log yet are discarded, as they may have a wrong time. */
+  #interrupt(): void {
+    if (this.#ownership === null) return;
+    this.#restarts += 1;
+    this.#inheritedIndex = lastIndex(this.#replica.raft.snapshot.context.log);
     this.#endOwnership();
   }
 
@@ -262,6 +291,7 @@ export class RaftActors implements ActorHooks {
   }
 
   #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
+    const toWallMs = this.#host.wallMs() - this.#host.nowMs();
     for (const { request, startByMs } of timed) {
       const { origin, number, op } = request;
       const forwarded = { sender: `${origin.node} ${origin.incarnation}`, number, floor: origin.floor };
@@ -271,7 +301,7 @@ export class RaftActors implements ActorHooks {
       if (reply === null) continue;
       const forwardKey = buildForwardKey(request);
       const key = op.once && scopeToTarget(decodeIdempotencyKey(op.once), nameOf(op.actor, op.id));
-      owner.request(op, key ?? forwardKey, reply, startByMs, forwardKey);
+      owner.request(op, key ?? forwardKey, reply, startByMs + toWallMs, forwardKey);
     }
   }
 
@@ -300,7 +330,7 @@ export class RaftActors implements ActorHooks {
         hash,
       };
     };
-    const epoch = `${this.#nonce}${term.toString(36)}${this.#restores === 0 ? '' : `_${this.#restores}`}`;
+    const epoch = `${this.#nonce}${term.toString(36)}${this.#restarts === 0 ? '' : `_${this.#restarts}`}`;
     let onScan: Parameters<ActorStore['scan']>[0] = () => {};
     /** The actors with an uncommitted write that replaces their deltas by a full text. Avoids doing that twice. */
     const rebasing = new Set<string>();

@@ -78,6 +78,8 @@ export class ActorRun extends LogRun {
   }
 
   protected override *recover(): Phase {
+    // Actors wait while no majority agrees on the time, so wrong clocks must end with the other faults.
+    for (const host of this.cluster.hosts) host.clockOffsetMs = 0;
     yield until(this.schedule.nowMs + SETTLE_MS / 2);
     const stalled = this.#listStalledCallbacks();
     yield until(this.schedule.nowMs + SETTLE_MS / 2);

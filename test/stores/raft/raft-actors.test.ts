@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { encodeIdempotencyKey } from '../../../machines/operations.ts';
 import { ChangeHistory } from '../../../src/stores/raft/change-history.ts';
@@ -167,4 +167,68 @@ it('a follower reports the skew of its clock, once, and a pause is no skew', asy
   paused.resume();
   await cluster.run(5000);
   expect(cluster.notices).toEqual([expect.stringContaining("is 5.0 s ahead of this node's")]);
+});
+
+describe('a wrong clock', () => {
+  const HOUR_MS = 3_600_000;
+  const offer = () =>
+    createMachine({
+      id: 't',
+      meta: { retention: HOUR_MS },
+      initial: 'draft',
+      states: {
+        draft: { on: { OPEN: 'open', ACCEPT: 'accepted' } },
+        open: { after: { [HOUR_MS]: 'lapsed' } },
+        lapsed: {},
+        accepted: { type: 'final' },
+      },
+    });
+
+  it.each([
+    ['of the leader jumps ahead', true, 2],
+    ['of the leader jumps back', true, -2],
+    ['of a new leader is ahead', false, 2],
+    ['of a new leader is behind', false, -2],
+  ])('fires no timer early and deletes no actor: the clock %s', async (_, leads, hours) => {
+    const cluster = await started(offer);
+    await cluster.send('a', 'OPEN');
+    await cluster.send('b', 'ACCEPT');
+    const wrong = cluster.hosts.find((host) => host.leads === leads) as SimulatedHost;
+    wrong.clockOffsetMs = hours * HOUR_MS;
+    if (!leads) cluster.begin({ type: 'transfer_leadership', to: wrong.name });
+    await cluster.run(100);
+    expect(cluster.leader.name).toBe(wrong.name);
+    const key = { clientId: 'c', number: 0, ackedBelow: 0 };
+    await cluster.send('c', 'OPEN', key);
+    await cluster.run();
+    await cluster.send('c', 'OPEN', key);
+    expect(cluster.leader.name).not.toBe(wrong.name);
+    expect(cluster.notices).toContainEqual(expect.stringMatching(/hands over to .* synchronize the clocks/));
+    expect(['a', 'b', 'c'].map((id) => cluster.stored(id)[0])).toMatchObject([
+      { value: 'open' },
+      { value: 'accepted' },
+      { value: 'open' },
+    ]);
+  });
+
+  it('loses no step if it is corrected within the term', async () => {
+    const cluster = await started(() => counter(1));
+    const { leader } = cluster;
+    const add = (clientId: string) => {
+      const once = encodeIdempotencyKey({ clientId, number: 0, ackedBelow: 0 });
+      return cluster.begin({ type: 'send', actor: 't', id: 'a', event: '{"type":"ADD"}', once });
+    };
+    cluster.loses = ({ type }) => type === 'append.request';
+    add('in the log');
+    await cluster.run(10);
+    leader.clockOffsetMs = HOUR_MS;
+    add('while it is wrong');
+    await cluster.run(10);
+    leader.clockOffsetMs = 0;
+    add('afterwards');
+    await cluster.run(50);
+    cluster.loses = () => false;
+    await cluster.run();
+    expect([leader.leads, cluster.stored('a')[0]]).toMatchObject([true, { context: { n: 3 } }]);
+  });
 });

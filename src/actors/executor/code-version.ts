@@ -1,0 +1,62 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { Session } from 'node:inspector';
+import { createRequire } from 'node:module';
+import { isAbsolute } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/** Identifies the code that an executor has loaded: a hash of each file's content, keyed by the file's absolute path. */
+export type CodeVersion = ReadonlyMap<string, string>;
+
+/** The loader imports its compiler only if its cache lacks a file, so its own files differ from start to start. */
+const LOADER = /[/\\]node_modules[/\\]jiti[/\\]/;
+const PARALLEL_READS = 32;
+
+/** Hashes all modules that this process has loaded. It uses the inspector, as Node.js has no API that lists ES modules. */
+export function readLoadedVersion(): Promise<CodeVersion> {
+  const files = new Set(Object.keys(createRequire(import.meta.url).cache));
+  const session = new Session();
+  session.connect();
+  session.on('Debugger.scriptParsed', ({ params: { url } }) =>
+    files.add(url.startsWith('file:') ? fileURLToPath(url) : url),
+  );
+  session.post('Debugger.enable');
+  session.disconnect();
+  return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER.test(file)));
+}
+
+/**
+ * Returns a file of `first` that other code has replaced in `later`, or undefined if both are the same version. Files
+ * that only one of them has are no difference, because a module may import more in the background.
+ */
+export function findReplacedFile(first: CodeVersion, later: CodeVersion): string | undefined {
+  const edited = [...first].find(([file, hash]) => (later.get(file) ?? hash) !== hash);
+  if (edited !== undefined) return edited[0];
+  // A symbolic link to another release changes the paths, too.
+  return findLacking(later, first) === undefined ? undefined : findLacking(first, later);
+}
+
+/** Returns a file of `version` that has changed on disk or is gone, or undefined if there is none. */
+export async function findChangeOnDisk(version: CodeVersion): Promise<string | undefined> {
+  return findLacking(version, await hashFiles([...version.keys()]));
+}
+
+/** Returns a file of `version` whose content is in no file of `other`. */
+function findLacking(version: CodeVersion, other: CodeVersion): string | undefined {
+  const hashes = new Set(other.values());
+  return [...version].find(([, hash]) => !hashes.has(hash))?.[0];
+}
+
+/** Files that cannot be read are left out. */
+async function hashFiles(files: readonly string[]): Promise<CodeVersion> {
+  const hashes = new Map<string, string>();
+  const unread = files.values();
+  const read = async () => {
+    for (const file of unread) {
+      const content = await readFile(file).catch(() => null);
+      if (content !== null) hashes.set(file, createHash('sha256').update(content).digest('base64'));
+    }
+  };
+  await Promise.all(Array.from({ length: PARALLEL_READS }, read));
+  return hashes;
+}
