@@ -1,4 +1,5 @@
 import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
+import { type ActorRequest, type ActorStatus, isRequestType, REQUESTS } from './durable/requests.ts';
 import type { Json, JsonText } from './json.ts';
 import type { Membership } from './raft/types.ts';
 
@@ -71,7 +72,6 @@ type OfActor = { readonly actor: string; readonly id: string };
 
 /**
  * A request that changes a durable actor. It enters no log: the owner of the actor carries it out, and commits the result.
- * Events and inputs are encoded by `src/actors/model/values.ts`; JSON is such a text.
  */
 export type ActorOperation = Change &
   OfActor & {
@@ -79,15 +79,7 @@ export type ActorOperation = Change &
     readonly traceparent?: string;
     /** A hash of the event or input as the caller gave it. If set, it decides whether a request repeats an earlier one. */
     readonly payloadHash?: number;
-  } & (
-    | { readonly type: 'send'; readonly event: string }
-    | { readonly type: 'create'; readonly input?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'migrate' | 'remove' }
-    /** `timer` is the key of a timer; without it, the next one fires. */
-    | { readonly type: 'fire'; readonly timer?: string }
-    /** `state` is `{ value, context }`; one of them may be left out. */
-    | { readonly type: 'replace'; readonly state: string }
-  );
+  } & ActorRequest;
 
 /** Reads which events the actors got between two indexes. Only clusters under test keep them. */
 export type StepLogOperation = {
@@ -104,7 +96,7 @@ export type ReadActorOperation = OfActor & { readonly type: 'look' };
 export type ActorView = {
   readonly value: Json;
   readonly context: Json;
-  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
+  readonly status: ActorStatus;
   /** The output of a machine that is done, or the reason for the status `error`; otherwise null. */
   readonly output: Json;
 };
@@ -219,22 +211,9 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'restore',
 ]);
 
-const FOR_OWNER: ReadonlySet<string> = new Set<ActorOperation['type']>([
-  'send',
-  'create',
-  'retry',
-  'pause',
-  'resume',
-  'migrate',
-  'replace',
-  'fire',
-  'discard',
-  'remove',
-]);
-
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
-  ...FOR_OWNER,
+  ...Object.keys(REQUESTS),
   ...(['read', 'look', 'step_log', 'members', 'change_members', 'transfer_leadership'] satisfies (
     | UnloggedOperation
     | AdminOperation
@@ -248,7 +227,7 @@ export function isLogged(op: ClientOperation): op is LoggedOperation {
 
 /** Whether the owner of a durable actor carries out this operation. */
 export function isForOwner(op: ClientOperation): op is ActorOperation {
-  return FOR_OWNER.has(op.type);
+  return isRequestType(op.type);
 }
 
 /** Whether this operation may be sent to a leader only once. */

@@ -1,5 +1,6 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
+import { isRequestType, type RequestType } from './requests.ts';
 
 /**
  * The life cycle of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
@@ -9,17 +10,7 @@ import { chartActions } from '../chart.ts';
 /** Why an actor takes a step. */
 export type CauseType =
   /** Requests of clients. They can be refused. */
-  | 'create'
-  | 'send'
-  | 'retry'
-  | 'pause'
-  | 'resume'
-  | 'replace'
-  | 'fire'
-  | 'discard'
-  | 'remove'
-  /** An operator or a new owner stores the actor as the present code reads it. */
-  | 'migrate'
+  | RequestType
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
   /** A timer is due, or an invocation has sent an event or has ended. */
@@ -93,15 +84,6 @@ const { update, effects, guard } = chartActions<DurableActorContext, DurableActo
 const begin = (from: Resting) =>
   update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
 const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
-const REQUESTS: readonly (CauseType | undefined)[] = [
-  'create',
-  'send',
-  'retry',
-  'resume',
-  'replace',
-  'fire',
-  'migrate',
-];
 
 export const durableActorMachine = setup({
   types: {
@@ -126,7 +108,7 @@ export const durableActorMachine = setup({
     hold: effects(() => [{ type: 'hold' }]),
     keep: effects(() => [{ type: 'keep' }]),
     discard: effects(() => [{ type: 'discard' }]),
-    refuseRequest: effects(({ step }) => (REQUESTS.includes(step?.cause) ? [{ type: 'refuse' }] : [])),
+    refuseRequest: effects(({ step }) => (isRequestType(step?.cause) ? [{ type: 'refuse' }] : [])),
     holdMessage: effects(({ step }) => (step?.cause === 'message' ? [{ type: 'hold' }] : [])),
   },
   guards: {
@@ -134,7 +116,7 @@ export const durableActorMachine = setup({
     isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
     /** No client waits for this step of an active actor, so a refusal would lose its cause. */
-    hasNoClient: guard(({ step }) => step?.from === 'active' && !REQUESTS.includes(step.cause)),
+    hasNoClient: guard(({ step }) => step?.from === 'active' && !isRequestType(step.cause)),
     staysPaused: guard(({ step }) => step?.from === 'paused' && step.cause !== 'resume'),
     wasPaused: cameFrom('paused'),
     wasDone: cameFrom('done'),
@@ -157,7 +139,7 @@ export const durableActorMachine = setup({
     discard: { actions: 'discard' },
     migrate: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
-  },
+  } as const satisfies Record<RequestType, unknown>,
   states: {
     absent: {
       description: 'The store has no such actor. A first step that does not succeed creates nothing.',

@@ -1,6 +1,7 @@
-import type { ActorRow, ActorSummary, IndexedFields, OutboxMessage } from '../../machines/durable/changes.ts';
-import type { Json, JsonText } from '../../machines/json.ts';
-import type { ActorOperation, ActorView, ClientOutcome } from '../../machines/operations.ts';
+import type { ActorRow, ActorSummary, OutboxMessage } from '../../machines/durable/changes.ts';
+import type { JsonText } from '../../machines/json.ts';
+import type { ActorOperation, ClientOutcome } from '../../machines/operations.ts';
+import type { CountGroup, FilterName, FilterTexts, ListItem, Summary } from '../protocol/actor-lists.ts';
 import type { FieldCondition } from '../protocol/index-entries.ts';
 import type { HistoryEntry } from '../protocol/stored-actors.ts';
 import type { Executor } from './executor/executor.ts';
@@ -49,7 +50,7 @@ export type ActorService = {
     type: string,
     filter: ActorFilter,
     seen: number | null,
-  ): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }>;
+  ): Promise<{ readonly groups: readonly CountGroup[]; readonly index: number }>;
   /**
    * Lists the events between actors that have not been delivered, sorted by id. The read is linearizable.
    * @param after the id of the last message on the previous page
@@ -113,49 +114,19 @@ export type ChangeSink = {
 };
 
 /** A filter for listing or counting actors. An actor must match every field that is set. */
-export type ActorFilter = {
-  /** Matches actors that are in this state, such as `paid` or `shipping.packed`. */
-  readonly state?: string | undefined;
-  readonly status?: string | undefined;
-  /** Matches actors with this machine version. The empty string matches unversioned actors. */
-  readonly version?: string | undefined;
+export type ActorFilter = Pick<FilterTexts, SummaryFilter> & {
   /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
-  /** Matches actors that are retrying a failed invocation. */
-  readonly retrying?: true | undefined;
   /** One or more conditions on indexed fields. */
   readonly where?: readonly FieldCondition[] | undefined;
 };
 
-/**
- * The actor fields returned by list and count queries. `since` is the time at which the actor entered its current
- * state, in Unix milliseconds, or null if unknown.
- */
-type Summary = {
-  readonly value: Json;
-  readonly status: ActorView['status'];
-  readonly version: string | null;
-  readonly since: number | null;
-  /** Set if the actor is retrying a failed invocation. */
-  readonly retrying?: true;
-};
-
-export type ListedActor = Summary & {
-  readonly id: string;
-  readonly index: number;
-  readonly fields: IndexedFields;
-};
 export type FoundActor = {
-  readonly actor: ListedActor;
+  readonly actor: ListItem;
   readonly position: string;
   /** The actor's stored row, or null unless `withRows` was requested. */
   readonly row: ActorRow | null;
 };
-/**
- * The number of actors with the same state, status and version. `since` is the earliest time at which one of them
- * entered that state.
- */
-export type ActorCount = Summary & { readonly count: number };
 
 export function describeSummary(
   { value, status, version, isRetrying }: ActorSummary,
@@ -170,17 +141,21 @@ export function describeSummary(
   };
 }
 
+type SummaryFilter = Exclude<FilterName, 'olderThan'>;
+
+const MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
+  state: ({ value }, text) => isActiveIn(JSON.parse(value), text.split('.')),
+  status: ({ status }, text) => status === text,
+  version: ({ version }, text) => version === text,
+  retrying: ({ isRetrying }) => isRetrying,
+};
+
 /** Reports whether an actor summary matches the filter. The filter's `beforeMs` and `where` are not checked here. */
-export function matchesFilter(
-  { state, status, version, retrying }: ActorFilter,
-  summary: ActorSummary,
-): boolean {
-  return (
-    summary.status === (status ?? summary.status) &&
-    summary.version === (version ?? summary.version) &&
-    (retrying === undefined || summary.isRetrying === true) &&
-    (state === undefined || isActiveIn(JSON.parse(summary.value), state.split('.')))
-  );
+export function matchesFilter(filter: ActorFilter, summary: ActorSummary): boolean {
+  return Object.entries(MATCHERS).every(([name, matches]) => {
+    const text = filter[name as SummaryFilter];
+    return text === undefined || matches(summary, text);
+  });
 }
 
 /**

@@ -1,12 +1,20 @@
 import { once } from 'node:events';
+import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../machines/durable/requests.ts';
 import type { ActorState, ClusterActor } from '../client/actor.ts';
-import type { ActorFilter, BulkResult } from '../client/actor-list.ts';
+import type { ActorFilter } from '../client/actor-list.ts';
 import { Cluster } from '../client/cluster.ts';
 import { Connection } from '../client/connection.ts';
 import { settingsOf } from '../client/options.ts';
 import { RequestFailed } from '../client/request-failed.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { fetchTrusting, requestJson } from '../host/request-json.ts';
+import {
+  type BulkResult,
+  FILTER_NAMES,
+  FILTERS,
+  type FilterName,
+  pickFilters,
+} from '../protocol/actor-lists.ts';
 import { isFields } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { DEFAULTS } from '../server/options.ts';
@@ -31,7 +39,10 @@ import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('actors');
 
-const ACTORS = command(
+const CHANGES = { ...REPAIRS, delete: { done: 'deleted', help: 'delete an actor with its history' } };
+type Change = keyof typeof CHANGES;
+
+const BASE = command(
   'actors',
   'Finds, explains, repairs and deletes the actors of a running cluster. docs/runbook.md has recipes.',
 )
@@ -59,20 +70,18 @@ const ACTORS = command(
     15,
   )
   .option('--json', 'print JSON; list and history print one object a line')
-  .optionsGroup('Filters:')
-  .option('--state <state>', 'in this state, such as paid or shipping.packed')
-  .option(
-    '--status <status>',
-    'active, paused, done, or error for suspended actors',
-    choice(['active', 'paused', 'done', 'error']),
-  )
-  .option('--version <version>', 'stored by this version of the machine; "" for none')
-  .option('--older-than <time>', 'in the same state for so long, such as 90s, 2h or 30d')
-  .option(
-    '--where <name=value>',
-    'with this value in a field of meta.indexes; may be repeated',
-    (text, earlier: string[] = []) => [...earlier, text],
-  )
+  .optionsGroup('Filters:');
+
+for (const [name, { takes, help }] of Object.entries(FILTERS)) {
+  if (takes === 'status') BASE.option(`${flagOf(name)} <status>`, help, choice(STATUSES));
+  else BASE.option(takes === 'flag' ? flagOf(name) : `${flagOf(name)} <${takes}>`, help);
+}
+
+const ACTORS = BASE.option(
+  '--where <name=value>',
+  'with this value in a field of meta.indexes; may be repeated',
+  (text, earlier: string[] = []) => [...earlier, text],
+)
   .option('--all', 'change all actors of the type, without a filter')
   .addHelpText(
     'after',
@@ -82,20 +91,9 @@ const ACTORS = command(
       ['show TYPE ID', 'explain an actor: its state and age, timers, invocations, error and latest steps'],
       ['history TYPE ID', 'list its steps, oldest first'],
       ['send TYPE ID EVENT', 'send an event: its type, or JSON'],
-      [
-        'retry TYPE [ID]',
-        'let suspended actors go on. Without an id, this and the next six change all that match',
-      ],
-      ['pause TYPE [ID]', 'stop actors: they refuse events, and their timers, invocations and messages wait'],
-      ['resume TYPE [ID]', 'let paused actors go on'],
-      ['fire TYPE [ID]', 'fire the next timer now'],
-      ['replace TYPE [ID]', 'set --value, --context or both. No action runs'],
-      ['discard TYPE [ID]', 'delete the events that are kept because the code does not know them'],
-      ['delete TYPE [ID]', 'delete actors with their histories'],
-      [
-        'migrate [TYPE] [ID]',
-        'store actors under the present code, so that their migrations can be removed. Earlier versions cannot read them then',
-      ],
+      ...Object.entries(CHANGES).map(
+        ([name, { help }]) => [`${name} ${name === 'migrate' ? '[TYPE]' : 'TYPE'} [ID]`, help] as const,
+      ),
       [
         'check-upgrade FILE...',
         'load all stored actors under new code, and list what would wait or stop. It changes nothing',
@@ -105,6 +103,8 @@ const ACTORS = command(
   .addHelpText(
     'after',
     `
+Without its [ID], an action changes all actors that match the filters.
+
 Examples:
   npx actorum actors list order --state charging --older-than 10m --via http://127.0.0.1:7070
   npx actorum actors list order --where customer=c-7 --via http://127.0.0.1:7070
@@ -115,7 +115,7 @@ Examples:
 Exit status: 0 done, 1 not done, or an actor has refused or would not fit, 2 wrong usage.`,
   );
 
-type Options = Given<typeof ACTORS>;
+type Options = Given<typeof ACTORS> & Pick<ActorFilter, FilterName>;
 
 /** What an action works with. */
 type Session = {
@@ -137,42 +137,28 @@ type Action = {
   run(session: Session, ...operands: string[]): Promise<boolean>;
 };
 
-const FILTERS = ['state', 'status', 'version', 'olderThan', 'where'] as const;
+const SELECTORS = [...FILTER_NAMES, 'where'] as const;
 const COMMON = ['operands', 'via', 'tokenFile', 'tlsCa', 'timeoutS', 'json'];
-const DONE = {
-  retry: 'retried',
-  pause: 'paused',
-  resume: 'resumed',
-  fire: 'fired a timer of',
-  replace: 'replaced',
-  discard: 'discarded the undelivered events of',
-  delete: 'deleted',
-  migrate: 'migrated',
-} as const;
 /** How many steps `show` prints. */
 const LATEST_STEPS = 5;
 
-const repair = (name: keyof typeof DONE, ...options: (keyof Options)[]): Action => ({
+const repair = (name: Change, ...options: (keyof Options)[]): Action => ({
   operands: 'TYPE [ID]',
-  options: [...FILTERS, 'all', 'limit', ...options],
+  options: [...SELECTORS, 'all', 'limit', ...options],
   run: (session, type, id?: string) =>
     id === undefined ? repairAll(session, name, type) : repairOne(session, name, type, id),
 });
 
 const ACTIONS: { readonly [name: string]: Action } = {
-  count: { operands: '[TYPE]', options: FILTERS, run: count },
-  list: { operands: 'TYPE', options: [...FILTERS, 'limit'], run: list },
+  count: { operands: '[TYPE]', options: SELECTORS, run: count },
+  list: { operands: 'TYPE', options: [...SELECTORS, 'limit'], run: list },
   show: { operands: 'TYPE ID', options: [], run: show },
   history: { operands: 'TYPE ID', options: ['limit'], run: history },
   send: { operands: 'TYPE ID EVENT', options: [], run: send },
-  retry: repair('retry'),
-  pause: repair('pause'),
-  resume: repair('resume'),
-  fire: repair('fire'),
+  ...Object.fromEntries(REPAIR_NAMES.map((name) => [name, repair(name)])),
   replace: repair('replace', 'value', 'context'),
-  discard: repair('discard'),
   delete: repair('delete'),
-  migrate: { operands: '[TYPE] [ID]', options: [...FILTERS, 'all', 'limit'], run: migrate },
+  migrate: { operands: '[TYPE] [ID]', options: [...SELECTORS, 'all', 'limit'], run: migrate },
   'check-upgrade': { operands: 'FILE...', options: ['limit', 'stepTimeoutMs'], run: checkUpgrade },
 };
 
@@ -220,11 +206,11 @@ function checkedAction(word: string | undefined, operands: readonly string[], gi
 }
 
 function sessionOf(given: Options): Session {
-  const { via, state, status, version, olderThan } = given;
+  const { via, olderThan } = given;
   if (via === undefined)
     throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
   // "30" would mean milliseconds, and select nearly all actors.
-  if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(olderThan)))
+  if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(`${olderThan}`)))
     throw new UsageError(`--older-than is "${olderThan}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
   const address = readHttpAddress('--via', via, given);
   const deadlineMs = 1000 * given.timeoutS;
@@ -238,7 +224,7 @@ function sessionOf(given: Options): Session {
   const connection = new Connection([address.url], settingsOf(settings));
   return {
     given,
-    filter: { state, status, version, olderThan, where: parseWhere(given.where) },
+    filter: { ...pickFilters(given), where: parseWhere(given.where) },
     address,
     connection,
     cluster: new Cluster(connection),
@@ -379,11 +365,11 @@ function stateOf({ value, context }: Options): ActorState {
 
 async function repairOne(
   { cluster, given, print }: Session,
-  name: keyof typeof DONE,
+  name: Change,
   type: string,
   id: string,
 ): Promise<boolean> {
-  const filter = [...FILTERS, 'all' as const, 'limit' as const].find((one) => given[one] !== undefined);
+  const filter = [...SELECTORS, 'all' as const, 'limit' as const].find((one) => given[one] !== undefined);
   if (filter !== undefined)
     throw new UsageError(`${flagOf(filter)} does not work with an id`, 'leave one of the two out');
   const actor: ClusterActor = cluster.actor(type, id);
@@ -398,7 +384,7 @@ async function repairOne(
   }
   if (name === 'discard') {
     await actor.discard();
-    await print({ changed: 1, refused: [] }, () => `${DONE.discard} ${type} ${id}`);
+    await print({ changed: 1, refused: [] }, () => `${CHANGES.discard.done} ${type} ${id}`);
     return true;
   }
   const snapshot = await (name === 'replace' ? actor.replace(stateOf(given)) : actor[name]());
@@ -406,10 +392,10 @@ async function repairOne(
   return true;
 }
 
-async function repairAll(session: Session, name: keyof typeof DONE, type: string): Promise<boolean> {
+async function repairAll(session: Session, name: Change, type: string): Promise<boolean> {
   const { cluster, given, filter, print } = session;
   const { all, limit = Number.POSITIVE_INFINITY } = given;
-  if (!all && FILTERS.every((one) => given[one] === undefined))
+  if (!all && SELECTORS.every((one) => given[one] === undefined))
     throw new UsageError(
       `this would ${name} every ${type}`,
       'add an id, a filter such as --status error, or --all',
@@ -421,20 +407,22 @@ async function repairAll(session: Session, name: keyof typeof DONE, type: string
   let result: BulkResult = { changed: 0, refused: [] };
   const onProgress = (soFar: BulkResult) => {
     result = soFar;
-    progress.show(() => `${DONE[name]} ${formatNumber(soFar.changed)} of ${texts.actors(total)}`);
+    progress.show(() => `${CHANGES[name].done} ${formatNumber(soFar.changed)} of ${texts.actors(total)}`);
   };
   try {
     const options = { all, onProgress };
     await (name === 'replace' ? actors.replace(state as ActorState, options) : actors[name](options));
   } catch (error) {
     if (result.changed > 0)
-      process.stderr.write(`\n${DONE[name]} at least ${texts.actors(result.changed)} before the failure\n`);
+      process.stderr.write(
+        `\n${CHANGES[name].done} at least ${texts.actors(result.changed)} before the failure\n`,
+      );
     throw error;
   } finally {
     progress.end();
   }
   const isEmpty = result.changed + result.refused.length === 0;
-  const text = isEmpty ? await noMatchText(session, type) : texts.bulkText(DONE[name], result);
+  const text = isEmpty ? await noMatchText(session, type) : texts.bulkText(CHANGES[name].done, result);
   await print(result, () => text);
   return result.refused.length === 0;
 }
@@ -466,7 +454,7 @@ async function migrate(session: Session, only?: string, id?: string): Promise<bo
   } finally {
     progress.end();
   }
-  await print(sum, () => texts.bulkText(DONE.migrate, sum));
+  await print(sum, () => texts.bulkText(CHANGES.migrate.done, sum));
   return sum.refused.length === 0;
 }
 

@@ -1,15 +1,23 @@
 import type { AnyStateMachine } from 'xstate';
+import type { Repair } from '../../machines/durable/requests.ts';
+import {
+  type BulkResult,
+  type CountGroup,
+  FILTER_NAMES,
+  type Fields,
+  type ListItem,
+} from '../protocol/actor-lists.ts';
 import type { StatePath } from '../protocol/machine-types.ts';
 import { bodyOf } from '../protocol/rich-json.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import { CALL_OPTIONS, checkOptionNames } from './options.ts';
+import { CALL_OPTIONS, checkOptionNames, PAGE_OPTIONS } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
 import { inBrief } from './request-failed.ts';
-import type { ActorSnapshot, ExplainedSnapshot } from './snapshots.ts';
+import type { ActorSnapshot } from './snapshots.ts';
 
 /** Selects actors as they are stored. All given conditions must hold. */
 export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
@@ -21,6 +29,8 @@ export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
   readonly version?: string | undefined;
   /** The actor has had its state value for so long: milliseconds, or a text such as `2h`. The oldest then come first. */
   readonly olderThan?: number | string | undefined;
+  /** The actor is active, and retries an invocation that has failed. */
+  readonly retrying?: true | undefined;
   /**
    * Values of the fields of `meta.indexes`, such as `{ customer: 'c-7' }`. They are compared as texts. While a deploy
    * fills one of these indexes, the call fails with status 503.
@@ -28,38 +38,14 @@ export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
   readonly where?: Fields | undefined;
 };
 
-/** The indexed fields of an actor, by their names. */
-type Fields = { readonly [name: string]: string | number | boolean | null };
-
 export type ActorListOptions<M extends AnyStateMachine = AnyStateMachine> = ActorFilter<M> & PageOptions;
 
-type Summary<M extends AnyStateMachine> = Pick<
-  ExplainedSnapshot<M>,
-  'value' | 'status' | 'version' | 'since'
-> & {
-  /** Present if the actor is active, and retries an invocation that has failed. */
-  readonly retrying?: true;
-};
-
 /** An actor in a list, without its context. */
-export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = Summary<M> & {
-  readonly id: string;
-  readonly index: number;
-  readonly fields: Fields;
-};
+export type ListedActor<M extends AnyStateMachine = AnyStateMachine> = ListItem<ActorSnapshot<M>['value']>;
 
 export type ActorCount<M extends AnyStateMachine = AnyStateMachine> = {
   readonly count: number;
-  /** One for each state value, status and version. `since` is that of its oldest actor. */
-  readonly groups: readonly (Summary<M> & { readonly count: number })[];
-};
-
-export type BulkResult = {
-  readonly changed: number;
-  /** Only from `migrate`: the number of actors that needed no migration. */
-  readonly current?: number;
-  /** The actors that stay as they were, each with the reason. */
-  readonly refused: readonly { readonly id: string; readonly text: string }[];
+  readonly groups: readonly CountGroup<ActorSnapshot<M>['value']>[];
 };
 
 /** The deadline applies to each page. */
@@ -85,14 +71,16 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
   readonly #options: PageOptions;
 
   constructor(connection: Connection, type: string, given: ActorListOptions) {
-    const { state, status, version, olderThan, where = {}, ...options } = given;
-    const [unknown] = Object.keys(options).filter((name) => !OPTIONS.includes(name));
+    const { where = {}, ...options } = given;
+    const known: readonly string[] = [...PAGE_OPTIONS, ...FILTER_NAMES];
+    const unknown = Object.keys(options).find((name) => !known.includes(name));
     // A misspelled condition would select too many actors.
     if (unknown !== undefined)
       throw new TypeError(
-        `there is no option "${unknown}": the filters are state, status, version, olderThan, where`,
+        `there is no option "${unknown}": the filters are ${FILTER_NAMES.join(', ')}, where`,
       );
-    const filter = { state, status, version, olderThan: olderThan?.toString(), ...toParameters(where) };
+    const texts = FILTER_NAMES.map((name) => [name, given[name]?.toString()]);
+    const filter = { ...Object.fromEntries(texts), ...toParameters(where) };
     const target = { key: type, path: `/actors/${partOf('type', type)}` };
     super(async function* () {
       const pages = pagesOf<ListedActor<M>>(connection, { type: 'actors', ...target }, filter, options);
@@ -158,7 +146,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return this.#change('delete', {}, options);
   }
 
-  async #change(action: string, state: object, options: BulkOptions): Promise<BulkResult> {
+  async #change(action: Repair | 'delete', state: object, options: BulkOptions): Promise<BulkResult> {
     checkOptionNames(action, options, ['all', 'onProgress', ...CALL_OPTIONS]);
     const { all, onProgress, ...call } = options;
     const { key, path } = this.#target;
@@ -204,11 +192,3 @@ function toParameters(where: Fields): { readonly [parameter: string]: string } {
     }),
   );
 }
-
-const OPTIONS: readonly string[] = [
-  'after',
-  'limit',
-  'consistency',
-  'signal',
-  'deadlineMs',
-] satisfies (keyof PageOptions)[];

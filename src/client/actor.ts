@@ -1,5 +1,6 @@
 import { catchError, concatMap, map, type Observable, of, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
+import type { Repair } from '../../machines/durable/requests.ts';
 import type { CreateArguments } from '../protocol/machine-types.ts';
 import { bodyOf, RICH_JSON } from '../protocol/rich-json.ts';
 import { abortable, aborts } from './abort.ts';
@@ -209,7 +210,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     return await this.#repair('replace', state, options);
   }
 
-  #repair(type: string, state: object, options: SendOptions): Promise<ActorSnapshot<M>> {
+  #repair(type: Repair, state: object, options: SendOptions): Promise<ActorSnapshot<M>> {
     return this.#change(type, 'POST', bodyOf(state, 'state'), options, `/${type}`);
   }
 

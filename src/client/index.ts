@@ -6,6 +6,7 @@
  * await cluster.put('greeting', 'hello');
  * console.log((await cluster.get('greeting')).value);
  */
+export type { BulkResult } from '../protocol/actor-lists.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,
@@ -13,7 +14,6 @@ export type {
   ActorList,
   ActorListOptions,
   BulkOptions,
-  BulkResult,
   ListedActor,
 } from './actor-list.ts';
 export type { Cluster, PutOptions, WriteOptions } from './cluster.ts';

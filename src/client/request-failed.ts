@@ -1,3 +1,4 @@
+import { isRequestType } from '../../machines/durable/requests.ts';
 /** Why an actor does not take an event. */
 export type Refusal = Partial<Pick<RequestFailed, 'value' | 'takes' | 'issues'>>;
 
@@ -40,19 +41,7 @@ export class RequestFailed extends Error {
     const { type, key, applied, node, attempts } = details;
     const where = node === undefined ? '' : ` at ${node}`;
     const tries = attempts === 1 ? '1 attempt' : `${attempts} attempts`;
-    const isWrite = [
-      'put',
-      'delete',
-      'send',
-      'create',
-      'retry',
-      'pause',
-      'resume',
-      'fire',
-      'discard',
-      'migrate',
-      'replace',
-    ].includes(type);
+    const isWrite = ['put', 'delete'].includes(type) || isRequestType(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
     super(
       `${type} ${inBrief(key)} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`,

@@ -8,6 +8,7 @@ import type {
   StateValueFrom,
   TagsFrom,
 } from 'xstate';
+import type { ActorStatus, Repair } from '../../machines/durable/requests.ts';
 import { revive, type Types } from '../protocol/rich-json.ts';
 
 /** A snapshot as nodes send it. */
@@ -24,7 +25,7 @@ export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'conte
 export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
   readonly value: SnapshotFrom<M>['value'];
   readonly context: ContextFrom<M>;
-  readonly status: 'active' | 'paused' | 'done' | 'error' | 'stopped';
+  readonly status: ActorStatus;
   /** The output of the machine, when it is done. */
   readonly output: OutputFrom<M> | undefined;
   /** What has failed, when the status is `error`. */
@@ -130,6 +131,12 @@ export type UndeliveredEvent = {
   readonly event: { readonly type: string; readonly [field: string]: unknown };
 };
 
+/** What nodes add to the snapshot in the response to a read. */
+export type SentExplanation = Pick<ExplainedSnapshot, 'version' | 'since' | 'timers' | 'invocations'> &
+  Partial<Pick<ExplainedSnapshot, 'undelivered' | 'undeliveredCount'>> & {
+    readonly error: { readonly message: string; readonly stack: string | null } | null;
+  };
+
 /** A snapshot with all that explains why the actor is in its state. */
 export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
   /** The `version` of its machine; null without one. */
@@ -144,13 +151,7 @@ export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> exte
   /** The stack of `error`, if your code has thrown it. */
   readonly stack: string | undefined;
 
-  constructor(
-    sent: SentSnapshot &
-      Pick<ExplainedSnapshot<M>, 'version' | 'since' | 'timers' | 'invocations'> &
-      Partial<Pick<ExplainedSnapshot<M>, 'undelivered' | 'undeliveredCount'>> & {
-        readonly error: { readonly stack: string | null } | null;
-      },
-  ) {
+  constructor(sent: SentSnapshot & SentExplanation) {
     super(sent);
     this.version = sent.version;
     this.since = sent.since;
@@ -162,13 +163,15 @@ export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> exte
   }
 }
 
+/** What nodes add to each snapshot of a history. */
+export type SentCause = Pick<HistoryStep, 'time' | 'cause' | 'event'> &
+  Partial<Pick<HistoryStep, 'from' | 'ignored'>>;
+
 /** A step in the history of an actor: its cause, and the snapshot after it. */
 export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
   /** In milliseconds since 1970. */
   readonly time: number;
-  readonly cause:
-    | ('create' | 'send' | 'message' | 'timer' | 'invocation')
-    | ('retry' | 'pause' | 'resume' | 'fire' | 'replace' | 'discard' | 'migrate' | 'recover' | 'suspend');
+  readonly cause: 'create' | 'send' | 'message' | 'timer' | 'invocation' | 'recover' | 'suspend' | Repair;
   /** The sender of a `message`, as `type/id`. */
   readonly from: string | undefined;
   /** The state did not take the event of this `message`. */
@@ -179,11 +182,7 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   /** The history no longer has the step before this one. */
   readonly followsGap: boolean;
 
-  constructor(
-    sent: SentSnapshot &
-      Pick<HistoryStep<M>, 'time' | 'cause' | 'from' | 'event'> & { readonly ignored?: true },
-    followsGap: boolean,
-  ) {
+  constructor(sent: SentSnapshot & SentCause, followsGap: boolean) {
     super(sent);
     this.time = sent.time;
     this.cause = sent.cause;

@@ -1,3 +1,4 @@
+import { isRequestType, REQUESTS } from '../../machines/durable/requests.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
@@ -227,11 +228,10 @@ function isOwnerRequest(value: unknown, src: string): boolean {
   const { op } = value;
   if (!isCount(value.number) || !isCount(value.ageMs)) return false;
   if (!isFields(op) || !isActor(op) || !hasValidConditions(op)) return false;
-  if (op.type === 'send') return isText(op.event);
-  if (op.type === 'create') return isText(op.input ?? '');
-  if (op.type === 'fire') return isText(op.timer ?? '');
-  if (op.type === 'replace') return isText(op.state);
-  return ['retry', 'pause', 'resume', 'discard', 'migrate', 'remove'].includes(op.type as string);
+  if (!isRequestType(op.type)) return false;
+  const { payload } = REQUESTS[op.type];
+  if (payload === undefined) return true;
+  return op[payload.field] === undefined ? !payload.isRequired : isText(op[payload.field]);
 }
 
 function isActorChange(change: Fields): boolean {

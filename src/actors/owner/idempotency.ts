@@ -1,4 +1,5 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { REQUESTS } from '../../../machines/durable/requests.ts';
 import { escapeKey, OMITTED } from '../../../machines/json.ts';
 import {
   type ActorOperation,
@@ -164,16 +165,6 @@ export function answerRetry(request: Request, row: ActorRow | null, index: numbe
 
 /** Returns the operation's payload, which is included in the request hash. */
 function getPayload(op: ActorOperation): string | undefined {
-  switch (op.type) {
-    case 'send':
-      return op.event;
-    case 'create':
-      return op.input;
-    case 'replace':
-      return op.state;
-    case 'fire':
-      return op.timer;
-    default:
-      return '';
-  }
+  const { payload } = REQUESTS[op.type];
+  return payload === undefined ? '' : Reflect.get(op, payload.field);
 }

@@ -8,6 +8,7 @@ import {
   type Resting,
 } from '../../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
+import type { ActorRequest } from '../../../machines/durable/requests.ts';
 import { jsonList } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { richText } from '../../protocol/rich-json.ts';
@@ -64,20 +65,12 @@ import {
  * `values.ts`.
  */
 export type Cause = { readonly traceparent?: string | undefined } & (
-  | { readonly type: 'create'; readonly input?: string | undefined }
-  | { readonly type: 'send'; readonly event: string }
-  | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'remove' | 'recover' }
-  /**
-   * Migrates the actor to the current code and saves it. With `onlyToStart`, it saves the actor only if the actor is
-   * active and the migration starts a timer or an invocation.
-   */
-  | { readonly type: 'migrate'; readonly onlyToStart?: true }
+  | ActorRequest
+  | { readonly type: 'recover' }
+  /** Saves the migration of an active actor only if it starts a timer or an invocation. */
+  | { readonly type: 'migrate'; readonly onlyToStart: true }
   /** Recomputes the actor's indexed fields, without running a transition or saving a migration. */
   | { readonly type: 'index' }
-  /** Overwrites the actor's state at an operator's request. `state` is an encoded `Replacement`. */
-  | { readonly type: 'replace'; readonly state: string }
-  /** Fires a timer early. `timer` is its key, and defaults to the timer that is due next. */
-  | { readonly type: 'fire'; readonly timer?: string | undefined }
   | { readonly type: 'message'; readonly message: OutboxMessage; readonly checked?: Checked | undefined }
   | { readonly type: 'timer'; readonly key: string }
   /** An event sent asynchronously by an invocation or an action. See `StepContext.sendLater`. */
@@ -393,7 +386,7 @@ export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
 
 /** Reports whether a `migrate` or `recover` step must save the changes that loading has made to the actor. */
 function storesUpgrade(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
-  if (cause.type === 'migrate') return cause.onlyToStart === undefined || hasStarted;
+  if (cause.type === 'migrate') return !('onlyToStart' in cause) || hasStarted;
   return cause.type === 'recover' && hasChanged;
 }
 

@@ -7,6 +7,7 @@ import type {
   SnapshotFrom,
   StateValue,
 } from 'xstate';
+import type { Repair } from '../../../machines/durable/requests.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import { type Codec, describeError } from '../../actors/model/values.ts';
@@ -31,19 +32,7 @@ type Where = { readonly [name: string]: string };
 /** An action that a client requests, and its target, for the `authorize` hook. Events and inputs are encoded. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
-      | {
-          readonly action:
-            | 'read'
-            | 'history'
-            | 'delete'
-            | 'retry'
-            | 'pause'
-            | 'resume'
-            | 'replace'
-            | 'fire'
-            | 'discard'
-            | 'migrate';
-        }
+      | { readonly action: 'read' | 'history' | 'delete' | Repair }
       | { readonly action: 'send'; readonly event: string }
       | { readonly action: 'create'; readonly input: string }
     ))

@@ -1,4 +1,12 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
+import {
+  REPAIR_NAMES,
+  REPAIRS,
+  REQUESTS,
+  type Repair,
+  STATUSES,
+} from '../../../machines/durable/requests.ts';
+import { FILTER_NAMES, FILTERS, type FilterName } from '../../protocol/actor-lists.ts';
 
 /**
  * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The route handlers get their allowed query parameters
@@ -13,7 +21,7 @@ const FLAG = { type: 'boolean' };
 const INDEX = { type: 'integer', minimum: 0 };
 const CURSOR = { anyOf: [INDEX, TEXT] };
 const NUMBER = { type: 'number' };
-const STATUS = { type: 'string', enum: ['active', 'paused', 'done', 'stopped', 'error'] };
+const STATUS = { type: 'string', enum: STATUSES };
 const orNull = (schema: Schema) => ({ anyOf: [schema, { type: 'null' }] });
 const listOf = (items: Schema) => ({ type: 'array', items });
 const named = (name: string) => ({ $ref: `#/components/schemas/${name}` });
@@ -34,25 +42,26 @@ export function fields(
 const pageOf = (item: Schema, next: Schema, more = {}) =>
   fields({ items: listOf(item), next: orNull(next), index: INDEX, ...more });
 
+const FILTER_SCHEMAS = { text: TEXT, time: TEXT, status: STATUS, flag: { ...FLAG, const: true } };
+const FILTER_PARAMETERS = Object.fromEntries(
+  Object.entries(FILTERS).map(([name, { takes, help }]) => [
+    name,
+    [`The actor is ${help}`, FILTER_SCHEMAS[takes]],
+  ]),
+) as Record<FilterName, [string, object]>;
+
 /** The description and the schema of each query parameter. */
 export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
   limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
   after: ['The `next` of the previous page', TEXT],
   since: ['A stream or a wait begins after this index or cursor', CURSOR],
-  state: ['An active state, such as `shipping.packed`', TEXT],
   tag: ['A tag of an active state', TEXT],
-  status: ['The status of the actor', STATUS],
   wait: [
     'How long the node waits for `state`, `tag` and `status`, or without them for the end; `30s` by default',
     TEXT,
   ],
-  version: ['The version of the machine that has stored the actor', TEXT],
-  olderThan: ['The actor has had its state value for so long, such as `2h`', TEXT],
-  retrying: [
-    'The actor is active, and retries an invocation that has failed',
-    { type: 'boolean', const: true },
-  ],
+  ...FILTER_PARAMETERS,
   'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
@@ -62,7 +71,6 @@ export const PARAMETERS = {
 } as const;
 
 type Parameter = keyof typeof PARAMETERS;
-const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying', 'where.NAME'] as const;
 
 /** The query parameters that each route accepts. Any other parameter is rejected with 400. */
 export const QUERIES = {
@@ -72,8 +80,8 @@ export const QUERIES = {
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
   outbox: ['limit', 'after'],
-  list: [...FILTERS, 'limit', 'after', 'count', 'stored'],
-  bulk: [...FILTERS, 'all', 'limit', 'after'],
+  list: [...FILTER_NAMES, 'where.NAME', 'limit', 'after', 'count', 'stored'],
+  bulk: [...FILTER_NAMES, 'where.NAME', 'all', 'limit', 'after'],
 } as const satisfies { readonly [route: string]: readonly Parameter[] };
 
 export const HEADERS = {
@@ -152,14 +160,17 @@ export type Operation = {
 };
 
 const EVENTS = 'text/event-stream';
-const repair = (name: string, summary: string, body: Schema = fields({})): Operation => ({
-  id: `${name}Actor`,
-  summary,
-  suffix: `/${name}`,
-  headers: CHANGE,
-  body,
-  answer: named('Step'),
-});
+function describeRepair(name: Repair): Operation {
+  const { payload } = REQUESTS[name];
+  return {
+    id: `${name}Actor`,
+    summary: `Repair: ${REPAIRS[name].help}`,
+    suffix: `/${name}`,
+    headers: CHANGE,
+    body: fields({}, name === 'replace' ? REPLACEMENT : payload && { [payload.field]: TEXT }),
+    answer: name === 'discard' ? WRITTEN : named('Step'),
+  };
+}
 
 /** Maps each route, such as `GET /kv/*`, to its OpenAPI operations. */
 export type Operations = { readonly [route: string]: readonly Operation[] };
@@ -198,13 +209,7 @@ export const OPERATIONS: Operations = {
       body: named('Event'),
       answer: named('Step'),
     },
-    repair('retry', 'Lets a suspended actor go on'),
-    repair('pause', 'Pauses an actor'),
-    repair('resume', 'Lets a paused or suspended actor go on'),
-    repair('migrate', 'Stores an actor as the present code reads it'),
-    repair('fire', 'Fires the timer with this key now, or else the next one', fields({}, { timer: TEXT })),
-    { ...repair('discard', 'Deletes the undelivered events of an actor'), answer: WRITTEN },
-    repair('replace', 'Gives an actor another state', fields({}, REPLACEMENT)),
+    ...REPAIR_NAMES.map(describeRepair),
   ],
   'PUT /actors/:type/*': [
     {
@@ -243,10 +248,7 @@ export const OPERATIONS: Operations = {
       summary: 'Repairs or deletes a page of actors',
       query: QUERIES.bulk,
       headers: ['Idempotency-Key'],
-      body: fields(
-        { action: { enum: ['retry', 'pause', 'resume', 'fire', 'replace', 'discard', 'migrate', 'delete'] } },
-        REPLACEMENT,
-      ),
+      body: fields({ action: { enum: [...REPAIR_NAMES, 'delete'] } }, REPLACEMENT),
       answer: fields(
         {
           changed: INDEX,

@@ -1,4 +1,5 @@
 import type { AnyEventObject } from 'xstate';
+import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
 import { canonical, jsonObject, toJson } from '../../../machines/json.ts';
 import {
   type ActorOperation,
@@ -27,21 +28,13 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
  * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.
  */
 
-export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'];
 /** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
 
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
-export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> &
-  (
-    | { readonly type: 'send'; readonly event: unknown }
-    | { readonly type: 'create'; readonly input?: unknown }
-    | { readonly type: 'replace'; readonly state: unknown }
-    | { readonly type: 'fire'; readonly timer?: string }
-    | { readonly type: 'retry' | 'pause' | 'resume' | 'discard' | 'migrate' | 'remove' }
-  );
+export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> & ActorRequest<unknown>;
 
 /**
  * Validates, authorizes and executes a write request for one actor.
@@ -261,7 +254,7 @@ function buildInvalid(all: readonly Issue[], name: string, before = ''): HttpErr
 }
 
 export function checkStatus(status: string | undefined): void {
-  if (status !== undefined && !STATUSES.includes(status))
+  if (status !== undefined && !STATUSES.some((one) => one === status))
     throw malformed(`status is ${JSON.stringify(status)}; it takes ${STATUSES.join(', ')}`);
 }
 

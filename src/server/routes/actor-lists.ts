@@ -1,7 +1,8 @@
-import type { ActorCount, ActorFilter, FoundActor, ListOptions, Page } from '../../actors/actor-service.ts';
+import type { ActorFilter, FoundActor, ListOptions, Page } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { malformed, unavailable } from '../../actors/model/errors.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
+import type { CountGroup } from '../../protocol/actor-lists.ts';
 import { type FieldCondition, matchesField } from '../../protocol/index-entries.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
@@ -73,10 +74,10 @@ export async function listActors(selection: Selection, options: ListOptions): Pr
 /** Counts actors by state value, status and version. With `where` conditions, it must scan all matching actors. */
 export async function countActors(
   selection: Selection,
-): Promise<{ readonly groups: readonly ActorCount[]; readonly index: number }> {
+): Promise<{ readonly groups: readonly CountGroup[]; readonly index: number }> {
   const { caller, type, filter, seen } = selection;
-  const groups = new Map<string, ActorCount>();
-  const add = ({ value, status, version, since, retrying }: Omit<ActorCount, 'count'>, count: number) => {
+  const groups = new Map<string, CountGroup>();
+  const add = ({ value, status, version, since, retrying }: Omit<CountGroup, 'count'>, count: number) => {
     const key = JSON.stringify([value, status, version, retrying]);
     const known = groups.get(key) ?? { since, count: 0 };
     const oldest = Math.min(known.since ?? 0, since ?? 0) || null;

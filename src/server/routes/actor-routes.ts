@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
+import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/requests.ts';
 import { toJson } from '../../../machines/json.ts';
 import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
 import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
@@ -8,6 +9,7 @@ import { nameOf } from '../../actors/model/record.ts';
 import { formatHistoryItem } from '../../actors/step/history.ts';
 import { isCurrent } from '../../actors/step/step.ts';
 import { wallMs } from '../../host/clock.ts';
+import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../protocol/actor-lists.ts';
 import { RICH_JSON, revive } from '../../protocol/rich-json.ts';
 import { isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
@@ -42,8 +44,6 @@ import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
 
 const PREFIX = '/actors/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-const REPAIRS = ['retry', 'pause', 'resume', 'replace', 'fire', 'discard', 'migrate'] as const;
-const FILTERS = ['state', 'status', 'version', 'olderThan', 'retrying'] as const;
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
 
@@ -76,7 +76,7 @@ export function addActorRoutes(routes: RouteContext): void {
       const body = parseRichBody(request);
       // In a path like `/actors/order/a/retry`, `retry` may be a command or part of the actor id. If the body has a
       // `type`, it is an event, and `retry` is part of the id.
-      const type = isFields(body) && body.type === undefined ? matchSuffix(request, REPAIRS) : null;
+      const type = isFields(body) && body.type === undefined ? matchSuffix(request, REPAIR_NAMES) : null;
       const { actor, id } = parseTarget(request, type);
       return change(
         buildCaller(request),
@@ -168,15 +168,15 @@ function parseTarget(request: FastifyRequest, suffix: string | null = null): Tar
   return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`) };
 }
 
-function buildRepair(type: (typeof REPAIRS)[number] | 'remove', target: Target, fields: object): ActorCall {
+function buildRepair(type: Repair | 'remove', target: Target, fields: object): ActorCall {
   if (type === 'replace') return { type, ...target, state: fields };
-  if (type === 'fire' && 'timer' in fields && Object.keys(fields).length === 1) {
-    if (typeof fields.timer === 'string') return { type, ...target, timer: fields.timer };
-    throw malformed('timer must be the key of one of the timers that a GET of the actor lists');
+  for (const [name, value] of Object.entries(fields)) {
+    if (name !== REQUESTS[type].payload?.field)
+      throw malformed(`${type} takes no field ${JSON.stringify(name)}; remove it from the body`);
+    if (typeof value !== 'string')
+      throw malformed(`${name} must be a string, as a GET of the actor shows it`);
   }
-  const [field] = Object.keys(fields);
-  if (field === undefined) return { type, ...target };
-  throw malformed(`only replace and fire take more fields, and the body has ${JSON.stringify(field)}`);
+  return { ...fields, type, ...target };
 }
 
 async function change(
@@ -257,13 +257,16 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
  */
 function parseSelection(
   { actors }: Caller,
-  { state, status, version, olderThan, retrying }: { readonly [name in (typeof FILTERS)[number]]?: string },
+  query: FilterTexts,
   given: string | null,
 ): { readonly filter: ActorFilter; readonly after: string | null; buildCursor(position: string): string } {
-  checkStatus(status);
-  if (retrying !== undefined && retrying !== 'true')
-    throw malformed(`retrying is ${JSON.stringify(retrying)}; it takes only true`);
-  const filter: ActorFilter = { state, status, version, retrying: retrying === 'true' || undefined };
+  for (const name of FILTER_NAMES) {
+    const { takes } = FILTERS[name];
+    if (takes === 'status') checkStatus(query[name]);
+    if (takes === 'flag' && (query[name] ?? 'true') !== 'true')
+      throw malformed(`${name} is ${JSON.stringify(query[name])}; it takes only true`);
+  }
+  const { olderThan, ...filter } = pickFilters(query);
   if (olderThan === undefined) return { filter, after: given, buildCursor: (id) => id };
   const ageMs = durationOf(olderThan);
   if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
@@ -352,15 +355,15 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const selection = await select(caller, 'list', filter, request);
   const body = parseRichBody(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };
-  const type = action === 'delete' ? 'remove' : REPAIRS.find((name) => name === action);
+  const type = action === 'delete' ? 'remove' : REPAIR_NAMES.find((name) => name === action);
   if (type === undefined)
     throw malformed(
-      `the body must be {"action": …} with ${REPAIRS.join(', ')} or delete; an event needs an id in the path`,
+      `the body must be {"action": …} with ${REPAIR_NAMES.join(', ')} or delete; an event needs an id in the path`,
     );
-  const isFiltered = FILTERS.some((name) => name in query) || Object.keys(query).some(isWhere);
+  const isFiltered = FILTER_NAMES.some((name) => name in query) || Object.keys(query).some(isWhere);
   if (!isFiltered && !parseFlag(query.all, 'all'))
     throw malformed(
-      `this would ${action} every ${actor}; add one of ${FILTERS.join(', ')}, where.NAME, or all=true`,
+      `this would ${action} every ${actor}; add one of ${FILTER_NAMES.join(', ')}, where.NAME, or all=true`,
     );
   buildRepair(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);

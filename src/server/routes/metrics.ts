@@ -1,10 +1,11 @@
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
-import type { ActorCount } from '../../actors/actor-service.ts';
+import type {} from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import type { Backlog } from '../../actors/owner/ports.ts';
+import type { CountGroup } from '../../protocol/actor-lists.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { PeerState } from '../../transport/peer-transport.ts';
@@ -238,7 +239,7 @@ type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
   readonly types: ActorTypes;
   readonly executor: Pick<Executor, 'restarts'>;
   /** Counts the actors of a type. Resolves with null, or rejects, while the store is unavailable. */
-  counts(type: string): Promise<readonly ActorCount[] | null>;
+  counts(type: string): Promise<readonly CountGroup[] | null>;
   backlog(): Backlog | null;
 };
 

@@ -1,3 +1,4 @@
+import { isRequestType, REQUESTS } from '../../../machines/durable/requests.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../machines/operations.ts';
 import type { Snapshots } from '../../../machines/raft/context.ts';
 import type { Answer } from '../../actors/actor-service.ts';
@@ -13,17 +14,7 @@ const MIN_STEP_BYTES = 64 * 1024;
 const POLL_MS = 5;
 const MAX_WAIT_MS = 5000;
 
-const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>([
-  'write',
-  'cas',
-  'call',
-  'send',
-  'create',
-  'replace',
-  'fire',
-  'retry',
-  'resume',
-]);
+const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas', 'call']);
 
 /** The cluster member with the least free disk space. */
 export type FullestDisk = { readonly id: string; readonly disk: DiskUse };
@@ -36,6 +27,7 @@ type Waiting = {
 
 /** Whether an operation can increase the size of the stored data. */
 export function canGrow(op: ClientOperation): boolean {
+  if (isRequestType(op.type)) return REQUESTS[op.type].canGrow;
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }
 

@@ -3,7 +3,6 @@ import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.
 import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
 import {
-  type ActorCount,
   type ActorFilter,
   describeSummary,
   type FoundActor,
@@ -12,6 +11,7 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { answerText, DELETED_VIEW, nameOf } from '../../actors/model/record.ts';
+import type { CountGroup } from '../../protocol/actor-lists.ts';
 import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
 import type { ActorGroup, ActorTables, AppliedChange } from '../../replica/raft/actor-tables.ts';
@@ -108,7 +108,7 @@ export class NodeActors {
     after: string | null,
     limit: number,
   ): readonly { readonly id: string; readonly position: string }[] {
-    const { state, status, version, retrying, beforeMs, where = [] } = filter;
+    const { beforeMs, where = [], ...others } = filter;
     const prefix = nameOf(type.name, '');
     const groups = () => this.#groups(type.name, filter);
     const byId = (id: string) => ({ id, position: id });
@@ -119,14 +119,14 @@ export class NodeActors {
     }
     if (beforeMs !== undefined)
       return this.#tables.oldest(groups(), after, limit).filter(({ sinceMs }) => sinceMs <= beforeMs);
-    const isFiltered = (state ?? status ?? version ?? retrying) !== undefined;
+    const isFiltered = Object.keys(others).length > 0;
     return this.#tables.ids(prefix, isFiltered ? groups() : null, after, limit).map(byId);
   }
 
   /**
    * Counts actors, grouped by state value, status and version. The cost grows with the number of groups, not actors.
    */
-  counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly ActorCount[] {
+  counts(type: string, filter: Omit<ActorFilter, 'beforeMs'> = {}): readonly CountGroup[] {
     return this.#groups(type, filter).map((group) => this.#describeGroup(group, group.count));
   }
 
@@ -139,8 +139,8 @@ export class NodeActors {
     type: string,
     filter: ActorFilter & { readonly beforeMs: number },
     rest: () => Promise<void>,
-  ): Promise<readonly ActorCount[]> {
-    const counts: ActorCount[] = [];
+  ): Promise<readonly CountGroup[]> {
+    const counts: CountGroup[] = [];
     for (const group of this.#groups(type, filter)) {
       let count = 0;
       for (let after: string | null | undefined = null; after !== undefined; await rest()) {
@@ -155,7 +155,7 @@ export class NodeActors {
     return counts;
   }
 
-  #describeGroup(group: ActorGroup, count: number): ActorCount {
+  #describeGroup(group: ActorGroup, count: number): CountGroup {
     return { ...describeSummary(group, this.#tables.oldest([group], null, 1)[0]?.sinceMs ?? 0), count };
   }
 

@@ -121,7 +121,7 @@ function causesOf(
   const send = { type: 'send', event: encoded(event) } as const;
   switch (cause) {
     case 'create':
-      return [{ type: 'create', input: event.input === undefined ? undefined : encoded(event.input) }];
+      return [{ type: 'create', ...(event.input !== undefined && { input: encoded(event.input) }) }];
     case 'replace':
       return [{ type: 'replace', state: encoded({ value, context }) }];
     case 'timer':

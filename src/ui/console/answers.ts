@@ -1,6 +1,6 @@
-import type { IndexedFields } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { OpenInvocation, PendingTimer } from '../../client/snapshots.ts';
+import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snapshots.ts';
+import type { CountGroup } from '../../protocol/actor-lists.ts';
 import type { StateValue } from '../../trace/format.ts';
 
 /** The answers of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
@@ -14,47 +14,18 @@ export type Chart = {
 };
 export type Charts = { readonly items: readonly Chart[]; readonly files: readonly string[] };
 
-export type Summary = {
-  readonly value: StateValue;
-  readonly status: string;
-  readonly version: string | null;
-  readonly since: number | null;
-};
-export type Group = Summary & { readonly count: number; readonly retrying?: true };
-export type Listed = Summary & {
-  readonly id: string;
-  readonly fields: IndexedFields;
-  readonly retrying?: true;
-};
+export type Group = CountGroup<StateValue>;
 export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
 
-export type Step = {
-  readonly index: number;
-  readonly time: number;
-  readonly cause: string;
-  readonly from?: string;
-  readonly ignored?: true;
-  readonly event: { readonly type: string; readonly [field: string]: Json };
-  readonly value: StateValue;
-  readonly context: Json;
-  readonly status: string;
-  readonly output: Json;
-  /** Only in the richer encoding. */
-  readonly $types?: readonly (readonly Json[])[];
-};
+type Snapshot = SentSnapshot & { readonly output: Json };
+export type Step = Snapshot & SentCause;
 
 /** The dead letters of an actor. Both fields are left out without any. */
-export type Undelivered = {
-  readonly undelivered?: readonly { readonly from: string; readonly event: Step['event'] }[];
-  readonly undeliveredCount?: number;
-};
+export type Undelivered = Pick<SentExplanation, 'undelivered' | 'undeliveredCount'>;
 
-export type Actor = Summary &
-  Undelivered &
-  Pick<Step, 'index' | 'context' | 'output'> & {
+export type Actor = Snapshot &
+  SentExplanation & {
     readonly takes: readonly string[];
-    readonly timers: readonly PendingTimer[];
-    readonly invocations: readonly OpenInvocation[];
     readonly children: readonly {
       id: string;
       src: string;
@@ -63,7 +34,6 @@ export type Actor = Summary &
       parent?: string;
       ended: boolean;
     }[];
-    readonly error: { readonly message: Json; readonly stack: string | null } | null;
   };
 
 export type RaftMembers = {

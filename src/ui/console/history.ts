@@ -66,8 +66,8 @@ type Recorded = {
   readonly isTruncated: boolean;
 };
 
-/** Steps with these causes run no event. */
-const SILENT = ['pause', 'resume', 'retry', 'discard', 'migrate', 'suspend', 'recover'];
+/** Steps with these causes run an event, or set the state. */
+const REPLAYED: Step['cause'][] = ['create', 'send', 'message', 'timer', 'invocation', 'fire', 'replace'];
 
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
 export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {
@@ -78,9 +78,9 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
   const from = isTruncated && first ? `, ${literal({ from: stateOf(first) })}` : '';
   const lines = steps.flatMap((item, index) => {
     const { time, cause, event, value, context, status } = item;
-    if ((isTruncated && index === 0) || SILENT.includes(cause)) return [];
+    if ((isTruncated && index === 0) || !REPLAYED.includes(cause)) return [];
     // A retry has repeated this step, and the history has it again.
-    if (status === 'error' && steps.slice(index + 1).some((later) => !SILENT.includes(later.cause)))
+    if (status === 'error' && steps.slice(index + 1).some((later) => REPLAYED.includes(later.cause)))
       return [];
     const step = `take(${literal({ time, cause, event, ...(cause === 'replace' && stateOf(item)) })})`;
     if (status === 'error')

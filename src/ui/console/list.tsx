@@ -1,7 +1,9 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { BulkResult, ListItem } from '../../protocol/actor-lists.ts';
+import type { StateValue } from '../../trace/format.ts';
 import { durationOf } from '../../util/duration.ts';
 import { counted } from '../../util/format.ts';
-import type { Chart, Listed, Page } from './answers.ts';
+import type { Chart, Page } from './answers.ts';
 import { change, useAction, useAnswer } from './api.ts';
 import { ageText, spanText } from './clock.ts';
 import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
@@ -14,32 +16,24 @@ type ListProps = { readonly chart: Chart; readonly filter: Filter };
 
 /** One page of the actors that match a filter. */
 export function List({ chart, filter }: ListProps) {
-  const { type, indexes } = chart;
+  const { type } = chart;
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
-  const { value: page, error } = useAnswer<Page<Listed, string>>(path);
+  const { value: page, error } = useAnswer<Page<ListItem<StateValue>, string>>(path);
   const action = useAction();
   const end = useRef<HTMLDivElement>(null);
   // On a narrow screen, the list is below the chart.
   useEffect(() => {
     if (page !== undefined && innerWidth < 900) end.current?.parentElement?.scrollIntoView();
   }, [page === undefined]);
-  const { state, status = '', olderThan, retrying } = filter;
-  const without = (name: keyof Filter, text: string) => (
-    <a key={name} class="tag" href={listLink(type, { ...filter, [name]: '' })} title="Remove this filter">
-      {text} ✕
-    </a>
-  );
+  const { status = '', ...others } = filter;
   const tools = (
     <>
-      {state === undefined ? null : without('state', state)}
-      {indexes
-        .filter((name) => `where.${name}` in filter)
-        .map((name) => without(`where.${name}`, `${name} = ${filter[`where.${name}`]}`))}
-      {retrying === undefined ? null : without('retrying', 'retrying')}
-      {olderThan === undefined
-        ? null
-        : without('olderThan', `longer than ${spanText(durationOf(olderThan) ?? 0)}`)}
+      {Object.entries(others).map(([name, text]) => (
+        <a key={name} class="tag" href={listLink(type, { ...filter, [name]: '' })} title="Remove this filter">
+          {describeFilter(name, text)} ✕
+        </a>
+      ))}
       <select
         aria-label="status"
         value={status}
@@ -89,9 +83,9 @@ function Rows({
   chart: { type, indexes },
   filter,
   items,
-}: ListProps & { readonly items: readonly Listed[] }) {
+}: ListProps & { readonly items: readonly ListItem<StateValue>[] }) {
   const hasVersions = items.some(({ version }) => version !== null);
-  const formatField = (name: string, { fields }: Listed) => {
+  const formatField = (name: string, { fields }: ListItem<StateValue>) => {
     const text = Object.hasOwn(fields, name) ? String(fields[name]) : '';
     return (
       <td key={name} class="indexed">
@@ -141,8 +135,15 @@ function Rows({
   );
 }
 
+function describeFilter(name: string, text: string): string {
+  if (name === 'state') return text;
+  if (name === 'olderThan') return `longer than ${spanText(durationOf(text) ?? 0)}`;
+  if (name.startsWith('where.')) return `${name.slice('where.'.length)} = ${text}`;
+  return text === 'true' ? name : `${name} ${text}`;
+}
+
 async function retryAll(type: string, filter: Filter, tell: (note: string) => void): Promise<void> {
-  type Result = { changed: number; refused: readonly { text: string }[]; next: string | null };
+  type Result = BulkResult & { readonly next: string | null };
   let [changed, refused, reason] = [0, 0, ''];
   for (let after: string | null = ''; after !== null; ) {
     const result: Result = await change('POST', listPath(type, { ...filter, after }), { action: 'retry' });

@@ -1,13 +1,8 @@
+import { FILTERS, type FilterTexts } from '../../protocol/actor-lists.ts';
 /** The screens of the console, and their addresses after `#`. */
 
 /** As the parameters of a list. */
-export type Filter = {
-  readonly state?: string;
-  readonly status?: string;
-  readonly olderThan?: string;
-  readonly retrying?: string;
-  readonly [where: `where.${string}`]: string;
-};
+export type Filter = FilterTexts & { readonly [where: `where.${string}`]: string };
 
 export const RETRYING = { retrying: 'true' } as const;
 
@@ -25,8 +20,8 @@ export function placeOf(hash: string): Place {
   const [, type, id, query] = /^#\/actors\/([^/?]+)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(hash) ?? [];
   if (type === undefined) return { screen: 'types' };
   if (id) return { screen: 'actor', type: decoded(type), id: decoded(id) };
-  const given = [...new URLSearchParams(query)].filter(([name]) =>
-    /^(state|status|olderThan|retrying|where\.[\w-]+)$/.test(name),
+  const given = [...new URLSearchParams(query)].filter(
+    ([name]) => Object.hasOwn(FILTERS, name) || /^where\.[\w-]+$/.test(name),
   );
   return { screen: 'list', type: decoded(type), filter: Object.fromEntries(given) };
 }

@@ -1,3 +1,4 @@
+import type { Json } from '../../../machines/json.ts';
 import { counted } from '../../util/format.ts';
 import { Fields } from '../inspect/page/context.tsx';
 import { eventText } from '../inspect/page/labels.ts';
@@ -47,7 +48,9 @@ export function UndeliveredEvents({
           {shown.map(({ from, event: { type, ...fields } }, place) => (
             <li key={place}>
               <b>{type}</b> <i>from {from}</i>
-              {Object.keys(fields).length > 0 ? <Fields fields={fields} changed={[]} /> : null}
+              {Object.keys(fields).length > 0 ? (
+                <Fields fields={fields as Record<string, Json>} changed={[]} />
+              ) : null}
             </li>
           ))}
         </ul>

@@ -65,7 +65,7 @@ const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker
 const LOADERS = '^src/cli/(main|node)\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
-const CLIENT = ['^src/client/', '^src/protocol/(machine-types|rich-json)\\.ts$'];
+const CLIENT = ['^src/client/', '^src/protocol/(actor-lists|machine-types|rich-json)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -164,10 +164,14 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'independent-client',
     comment:
-      'the client is a library for other programs: it needs only rxjs, xstate, machines/json.ts and the session chart',
+      'the client is a library for other programs: it needs only rxjs, xstate, the session chart and a few shared definitions',
     from: { path: CLIENT },
     to: {
-      pathNot: [...CLIENT, '^machines/(json|session/session\\.machine)\\.ts$', packages('rxjs', 'xstate')],
+      pathNot: [
+        ...CLIENT,
+        '^machines/(json|durable/requests|session/session\\.machine)\\.ts$',
+        packages('rxjs', 'xstate'),
+      ],
     },
   },
   {

@@ -181,10 +181,23 @@ it('lists and counts the actors that retry an invocation, until it ends', async 
     },
     { actors: { call } },
   );
-  const { client, ask } = await ownNodes({ job });
+  const { client, ask, urls } = await ownNodes({ job });
   for (const id of ['a', 'b']) await client.actor('job', id).create();
   const listRetrying = async () => idsOf((await ask('GET', '/actors/job?retrying=true')).body);
   await expect.poll(listRetrying, PATIENT).toEqual(['b']);
+  expect(await client.actors('job', { retrying: true })).toMatchObject([{ id: 'b' }]);
+  await expect(client.actors('job', { retrying: false as never }).delete()).rejects.toThrow(
+    'takes only true',
+  );
+  const listed = await runCommand(actorsCommand, [
+    'list',
+    'job',
+    '--retrying',
+    '--json',
+    '--via',
+    `${urls[0]}`,
+  ]);
+  expect(JSON.parse(listed.stdout)).toMatchObject({ id: 'b', retrying: true });
   const { groups } = await client.actors('job').count();
   expect(groups.map(({ count, retrying }) => `${count} ${retrying}`).sort()).toEqual([
     '1 true',

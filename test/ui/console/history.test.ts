@@ -90,7 +90,7 @@ it('finds the innermost changes of a context', () => {
 });
 
 it('counts an actor in all its states, and only an active one as waiting', () => {
-  const group = { version: null, status: 'active', since: 9 };
+  const group = { version: null, status: 'active', since: 9 } as const;
   const counts = countsOf([
     { ...group, value: { a: { x: 'on', y: 'off' } }, count: 2, retrying: true },
     { ...group, value: { a: { x: 'on', y: 'on' } }, count: 3, status: 'error', since: 1 },

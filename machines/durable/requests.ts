@@ -1,0 +1,65 @@
+/** The requests that change an actor. Their types, validation, routes, OpenAPI and commands derive from these tables. */
+
+export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'] as const;
+export type ActorStatus = (typeof STATUSES)[number];
+
+type Definition = {
+  /** The field that holds the data of the request, if it has any. */
+  readonly payload?: { readonly field: string; readonly isRequired: boolean };
+  /** The request can add data, so a cluster with a full disk refuses it. */
+  readonly canGrow: boolean;
+};
+
+/** What operators can do to one actor or to many. `help` describes it, and `done` precedes the actors in a report. */
+export const REPAIRS = {
+  retry: { canGrow: true, done: 'retried', help: 'let a suspended actor continue' },
+  pause: { canGrow: false, done: 'paused', help: 'stop an actor: it refuses events, and its work waits' },
+  resume: { canGrow: true, done: 'resumed', help: 'let a paused or suspended actor continue' },
+  replace: {
+    payload: { field: 'state', isRequired: true },
+    canGrow: true,
+    done: 'replaced',
+    help: 'set the state value, the context or both. No action runs',
+  },
+  fire: {
+    payload: { field: 'timer', isRequired: false },
+    canGrow: true,
+    done: 'fired a timer of',
+    help: 'fire a timer now, by default the next one',
+  },
+  discard: { canGrow: false, done: 'discarded the undelivered events of', help: 'delete the dead letters' },
+  migrate: {
+    canGrow: false,
+    done: 'migrated',
+    help: 'store an actor under the present code, so that its migrations can be removed. Earlier versions cannot read it then',
+  },
+} as const satisfies Record<string, Definition & { readonly done: string; readonly help: string }>;
+
+const TABLE = {
+  send: { payload: { field: 'event', isRequired: true }, canGrow: true },
+  create: { payload: { field: 'input', isRequired: false }, canGrow: true },
+  remove: { canGrow: false },
+  ...REPAIRS,
+} as const;
+
+export type Repair = keyof typeof REPAIRS;
+export type RequestType = keyof typeof TABLE;
+export const REPAIR_NAMES = Object.keys(REPAIRS) as readonly Repair[];
+export const REQUESTS: Record<RequestType, Definition> = TABLE;
+
+type Payload<Entry, Value> = Entry extends {
+  payload: { field: infer Field extends string; isRequired: infer IsRequired };
+}
+  ? IsRequired extends true
+    ? { readonly [_ in Field]: Value }
+    : { readonly [_ in Field]?: Value }
+  : unknown;
+
+/** A request with its payload: the key of a timer, or a value that `src/actors/model/values.ts` has encoded. */
+export type ActorRequest<Value = string> = {
+  [Type in RequestType]: { readonly type: Type } & Payload<(typeof TABLE)[Type], Value>;
+}[RequestType];
+
+export function isRequestType(type: unknown): type is RequestType {
+  return typeof type === 'string' && Object.hasOwn(REQUESTS, type);
+}
