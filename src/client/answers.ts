@@ -91,18 +91,29 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
   };
 }
 
-/** Interprets an answer with an error status, from a node or from a proxy before it. */
+/**
+ * Interprets an answer that is no success. Only a node's error is definite, and each has the field `applied`. Any other
+ * answer comes from a proxy, which may have passed the request on, and may have a route again soon.
+ */
 export function refusal(request: Request, { status, header, body }: Answer): Failure {
   const { text, applied, value, takes, issues, filling } = (body ?? {}) as { readonly [name: string]: Json };
-  const isCertain = request.method === 'GET' || applied === false || status < 500;
+  const isFromNode = applied === false || applied === 'unknown';
+  const isCertain = request.method === 'GET' || applied === false;
   const seconds = status === 429 ? Number(header('retry-after')) : 0;
-  return {
-    reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
+  const failure = {
     status,
     applied: isCertain ? false : 'unknown',
+    ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
+  } as const;
+  if (!isFromNode) {
+    const reason = `${status} from a server that is no node of Actorum; check the URL and the proxy`;
+    return { ...failure, reason, isTransient: true };
+  }
+  return {
+    ...failure,
+    reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     // No other node has an index that is being filled, and the fill can take minutes.
     isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
-    ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
     ...(Array.isArray(takes) ? { refusal: { value, takes: takes as string[] } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };

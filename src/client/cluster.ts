@@ -176,7 +176,7 @@ export class Cluster<A extends Machines = Machines> {
         if (entry.value === undefined) return entry;
         return await this.delete(key, { ...options, ifUnchanged: entry });
       } catch (error) {
-        if (!(error instanceof RequestFailed) || error.status !== 412) throw error;
+        if (!(error instanceof RequestFailed) || error.status !== 412 || error.applied !== false) throw error;
       }
     }
   }

@@ -96,8 +96,10 @@ export class Connection {
       ...(credentials === undefined ? {} : { credentials }),
       // Browsers could answer from their cache. The types of Node do not know this option.
       cache: 'no-store',
+      // A redirect can turn a write into a read, whose answer would look like a success.
+      redirect: method === 'GET' ? 'follow' : 'manual',
       signal,
-    };
+    } as const;
     const response = await fetch(node.url + path, init);
     // Reads by session should spread over the nodes.
     if (response.headers.has('actorum-forwarded') && this.options.consistency === 'linearizable')

@@ -63,8 +63,9 @@ export function follow(
             nodes.answered(node);
             without.clear();
           }
-          if (status === 410) without.add(node.url);
-          if (status === 410 ? without.size === connection.urls.length : !isTransient) {
+          const isGone = status === 410 && !isTransient;
+          if (isGone) without.add(node.url);
+          if (isGone ? without.size === connection.urls.length : !isTransient) {
             throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
           }
           nodes.failed(node, startedAtMs);
@@ -76,7 +77,7 @@ export function follow(
   });
 }
 
-/** A node has answered with something other than a stream. */
+/** A node or a proxy has answered with something other than a stream. */
 class Refused {
   readonly failure: Failure;
 
@@ -99,7 +100,8 @@ export function eventsFrom(
 ): Observable<ReturnType<typeof fieldsOf>> {
   const open = async (signal: AbortSignal) => {
     const response = await connection.send(node, request, signal);
-    if (response.status === 200 && response.body !== null) return response.body.getReader();
+    const isStream = response.headers.get('content-type')?.startsWith('text/event-stream');
+    if (response.status === 200 && isStream && response.body !== null) return response.body.getReader();
     throw new Refused(refusal(request, answerOf(response, await response.text())));
   };
   const decoder = new TextDecoder();

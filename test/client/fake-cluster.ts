@@ -175,7 +175,7 @@ export class FakeCluster {
         });
       },
     });
-    return new Response(events);
+    return new Response(events, { headers: { 'content-type': 'text/event-stream' } });
   }
 }
 
