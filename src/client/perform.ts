@@ -163,7 +163,9 @@ export async function perform(
       // The cluster decides these when it applies the request. So they hold for all earlier attempts, too. A refusal
       // leaves the caller's own key unused, so an earlier attempt with that key may still be applied.
       const isDecided =
-        idempotencyKey === undefined && !result.isTransient && (result.status === 412 || result.refusal?.takes !== undefined);
+        idempotencyKey === undefined &&
+        !result.isTransient &&
+        (result.status === 412 || result.refusal?.takes !== undefined);
       mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
       const isFinal = isUnrepeatable && mayBeApplied;
       last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };

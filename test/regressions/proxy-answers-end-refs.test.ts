@@ -33,9 +33,13 @@ it('refs and watches outlast any answer of a proxy', async () => {
     const name = String(status);
     const seen: unknown[] = [];
     await client.put(name, 'before');
-    client.watch(name).subscribe({ next: ({ value }) => seen.push(value), error: (error) => seen.push(error) });
+    client
+      .watch(name)
+      .subscribe({ next: ({ value }) => seen.push(value), error: (error) => seen.push(error) });
     const ref = await client.actor<typeof listener>('listener', name).ref();
-    await expect.poll(() => [ref.connection.getSnapshot().status, ...seen], PATIENT).toEqual(['connected', 'before']);
+    await expect
+      .poll(() => [ref.connection.getSnapshot().status, ...seen], PATIENT)
+      .toEqual(['connected', 'before']);
 
     refusals = 0;
     restart.abort();
@@ -55,7 +59,9 @@ it.each([404, 412])("a write has an unknown outcome after a proxy's %i", async (
 it('a redirect does not turn an event into a successful read', async () => {
   const { urls, client: direct } = await ownNodes({ listener });
   await direct.actor('listener', 'a').create();
-  const proxy = createServer(({ url }, response) => response.writeHead(301, { location: `${urls[0]}${url}` }).end());
+  const proxy = createServer(({ url }, response) =>
+    response.writeHead(301, { location: `${urls[0]}${url}` }).end(),
+  );
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
   const client = connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`, { deadlineMs: 500 });

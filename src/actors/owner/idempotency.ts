@@ -33,6 +33,8 @@ export type Request = {
   /** The wall-clock deadline for starting the step. A later request is rejected, as its client will soon give up. */
   readonly startByMs: number;
   readonly reply: Reply;
+  /** For an external event: the in-flight events with its key, including itself. They run in order. */
+  readonly copies?: Set<Request>;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
 };
@@ -54,6 +56,8 @@ export class Deduplicator {
   readonly #host: DeduplicatorHost;
   /** Maps the idempotency key of each in-flight request to the callbacks that resume its waiting duplicates. */
   readonly #duplicates = new TransientMap<string, ((index: number) => void)[]>();
+  /** The in-flight external events by their key, and the function that releases the key after the last of them. */
+  readonly #messages = new TransientMap<string, { copies: Set<Request>; release(index: number): void }>();
 
   constructor(host: DeduplicatorHost) {
     this.#host = host;
@@ -100,26 +104,39 @@ export class Deduplicator {
   }
 
   /**
-   * Deduplicates an external event by its idempotency key.
+   * Deduplicates an external event by its idempotency key. It does not wait for other external events with that key,
+   * because each duplicate would then cost several round trips to the store. See `dropCopies`.
    * @param submit queues the job that delivers the event
    * @returns false if the event must wait for an in-flight request with the same key
    */
   admitMessage(to: string, key: string, submit: (request: Request) => void): boolean {
     const idempotencyKey = scopeToTarget({ clientId: escapeKey(key), number: 0, ackedBelow: 0 }, to);
-    const release = this.#claim(idempotencyKey, () => {
-      // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
-      if (this.#host.canSubmit(to)) this.admitMessage(to, key, submit);
-    });
+    const { clientId } = idempotencyKey;
+    // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
+    const resume = () => this.#host.canSubmit(to) && this.admitMessage(to, key, submit);
+    const { copies, release } = this.#messages.get(clientId) ?? {
+      copies: new Set<Request>(),
+      release: this.#claim(idempotencyKey, resume),
+    };
     if (release === null) return false;
-    submit({
+    this.#messages.set(clientId, { copies, release });
+    const request: Request = {
       idempotencyKey,
       plain: { refusalKey: null },
       hash: ANY_REQUEST,
       ifIndex: undefined,
       startByMs: Number.POSITIVE_INFINITY,
       storedResult: null,
-      reply: (_outcome, index) => release(index),
-    });
+      copies,
+      reply: (_outcome, index) => {
+        copies.delete(request);
+        if (copies.size > 0) return;
+        this.#messages.delete(clientId);
+        release(index);
+      },
+    };
+    copies.add(request);
+    submit(request);
     return true;
   }
 
@@ -141,6 +158,11 @@ export class Deduplicator {
       for (const one of waiting) one(index);
     };
   }
+}
+
+/** Marks the queued duplicates of an applied external event as answered. Their removal commits after its step. */
+export function dropCopies(applied: Request): void {
+  for (const copy of applied.copies ?? []) if (copy !== applied) copy.storedResult = 'expired';
 }
 
 /**

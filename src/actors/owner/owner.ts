@@ -28,7 +28,7 @@ import { encodeCause } from '../step/step-log.ts';
 import { StepAttempts } from './attempts.ts';
 import { ExpirySweeper } from './expiry.ts';
 import { ExternalValidator } from './external.ts';
-import { answerRetry, Deduplicator, type Reply, type Request } from './idempotency.ts';
+import { answerRetry, Deduplicator, dropCopies, type Reply, type Request } from './idempotency.ts';
 import { IndexFill } from './indexes.ts';
 import { Invocations } from './invocations.ts';
 import { MigrationPass } from './migration.ts';
@@ -436,7 +436,10 @@ export class Owner {
     else if ((request === undefined || cause.type === 'message') && row === undefined)
       return cause.type === 'recover' && actor.writes > 0 ? change : null;
     const record = request && this.#buildRecord(name, request, cause, result);
-    if (record !== undefined) change.request = record;
+    if (request !== undefined && record !== undefined) {
+      change.request = record;
+      dropCopies(request);
+    }
     if (recordedCause !== undefined) change.cause = recordedCause;
     return change;
   }

@@ -13,6 +13,8 @@ export class TimerPoller {
   readonly #queue: JobQueue;
   /** The wall-clock time of the next scheduled poll, or Infinity if none is scheduled. */
   #plannedMs = Number.POSITIVE_INFINITY;
+  /** Only one poll runs at a time. Each answer plans another poll, so overlapping ones would pile up in a slow store. */
+  #isPolling = false;
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
     this.#store = store;
@@ -25,6 +27,7 @@ export class TimerPoller {
     if (dueMs >= this.#plannedMs) return;
     const { timers, wallMs } = this.#host;
     this.#plannedMs = dueMs;
+    if (this.#isPolling) return;
     timers.set(TIMER, Math.max(1, Math.min(MAX_WAIT_MS, dueMs - wallMs())), () => this.#poll());
   }
 
@@ -38,9 +41,13 @@ export class TimerPoller {
     const limit = Math.max(0, MAX_BATCH - this.#queue.length);
     this.#plannedMs = Number.POSITIVE_INFINITY;
     if (this.#host.lacksSpace?.()) return this.pollAt(nowMs + MAX_WAIT_MS);
+    this.#isPolling = true;
     this.#store.dueTimers(nowMs, limit, (names, nextMs) => {
       for (const name of names) this.#queue.submit(name, { type: 'due', untilMs: nowMs });
-      if (nextMs !== null) this.pollAt(nextMs);
+      const dueMs = Math.min(this.#plannedMs, nextMs ?? Number.POSITIVE_INFINITY);
+      this.#isPolling = false;
+      this.#plannedMs = Number.POSITIVE_INFINITY;
+      this.pollAt(dueMs);
     });
   }
 }

@@ -234,6 +234,7 @@ export class Turns {
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
       return false;
     if (request !== undefined && request.storedResult !== null) return false;
+    if (request?.copies !== undefined && request.copies.size > 1) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
     if (cause.type === 'send') return request?.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;

@@ -19,12 +19,12 @@ import {
 import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Worker } from './worker.ts';
 
-/**
- * The number of rows to fetch at a time during a backup. Rows larger than `LARGE_BYTES` use the `large` page size,
- * because a single row can reach 12 MB.
- */
-const PAGE_ROWS = { small: 64, large: 2 } as const;
-const LARGE_BYTES = 100_000;
+/** The number of rows that a backup fetches in one round trip, by the size of a row. One row can reach 12 MB. */
+const PAGES = [
+  { size: '<= 6000', rows: 1000 },
+  { size: 'between 6001 and 100000', rows: 64 },
+  { size: '> 100000', rows: 2 },
+] as const;
 /** Idle timeouts for backup and restore transactions. PostgreSQL aborts a transaction that is idle for longer. */
 const IDLE_MS = { backup: 90_000, restore: 10_000 } as const;
 
@@ -75,13 +75,8 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     bytes: string,
     toRecords: (row: Row) => BackupRecord | readonly BackupRecord[],
   ) {
-    for (const [is, count] of [
-      ['<=', PAGE_ROWS.small],
-      ['>', PAGE_ROWS.large],
-    ]) {
-      await query(
-        `declare found no scroll cursor for select * from (${select}) t where ${bytes} ${is} ${LARGE_BYTES}`,
-      );
+    for (const { size, rows: count } of PAGES) {
+      await query(`declare found no scroll cursor for select * from (${select}) t where ${bytes} ${size}`);
       const next = () => query<Row>(`fetch ${count} from found`);
       for (let rows = await next(); rows.length > 0; rows = await next())
         yield rows.flatMap(toRecords).map((record) => JSON.stringify(record));
@@ -131,9 +126,10 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
        coalesce(json_agg(json_build_array(number, index, outcome, hash) order by number)
          filter (where number >= 0), '[]') as results,
-       greatest(0, ceil(1000 * extract(epoch from max(expires_at) - now()))) as retention_ms
+       greatest(0, ceil(1000 * extract(epoch from max(expires_at) - now()))) as retention_ms,
+       sum(octet_length(outcome)) as bytes
      from $schema.requests group by key`,
-    '0',
+    'bytes',
     ({ series, floor, results, retention_ms: retentionMs }) =>
       encodeClientRecords(
         fromText(series),

@@ -45,6 +45,8 @@ type Found = { readonly position: number; readonly undelivered: number; readonly
 
 /** The maximum number of lookups that are batched into one SQL query. Further lookups start a new batch. */
 const MAX_READS = 100;
+/** The number of concurrent queries for one kind of lookup. Further lookups wait, and share the next query. */
+const MAX_QUERIES = 3;
 /** Builds a SQL window expression for the total size in bytes of all rows before the current row. */
 const earlier = (bytes: string, order: string) =>
   `coalesce(sum(${bytes}) over (order by ${order} rows between unbounded preceding and 1 preceding), 0)`;
@@ -104,14 +106,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       return { items, hasMore: (items.at(-1)?.index ?? latest) < latest, isTruncated, index: latest };
     },
 
-    async findDeletion(type, id, after) {
-      const [last] = await query<{ index: number }>(
-        'select index from $schema.steps where name = $1 and index > $2 and number = -1 order by index desc limit 1',
-        toText(nameOf(type, id)),
-        after,
-      );
-      return last?.index ?? 0;
-    },
+    findDeletion: openDeletionRead(query),
 
     async list(type, filter, { after, limit, withRows }) {
       const [prefix, groups, { beforeMs, where }] = [
@@ -190,6 +185,18 @@ async function readGroups(query: Select, type: string, filter: ActorFilter): Pro
   return rows.map(decodeGroup).filter((group) => matchesFilter(filter, group));
 }
 
+function openDeletionRead(query: Select): Reads['findDeletion'] {
+  const find = inBatches((asked: readonly { readonly name: string; readonly after: number }[]) =>
+    query<{ index: number | null }>(
+      `select (select max(index) from $schema.steps s where s.name = w.name and index > w.after and number = -1) as index
+       from unnest($1::text[], $2::bigint[]) with ordinality w (name, after, place) order by place`,
+      asked.map(({ name }) => toText(name)),
+      asked.map(({ after }) => after),
+    ),
+  );
+  return async (type, id, after) => (await find({ name: nameOf(type, id), after })).index ?? 0;
+}
+
 function openActorRead(database: Database, read: Query, host: ReadHost): Reads['read'] {
   const find = inBatches((names: readonly string[]) =>
     database
@@ -223,22 +230,34 @@ function openActorRead(database: Database, read: Query, host: ReadHost): Reads['
 }
 
 /**
- * Returns a function that batches all calls made in one event loop iteration into a single call to `all`.
- * @param all returns one result per item, in order. If it returns fewer, the remaining items are retried in the next
- * batch
+ * Returns a function that combines concurrent calls into few calls of `all`. Batches grow while the database is slow or
+ * far away, so the number of round trips does not grow with the load.
+ * @param all returns one result per item, in order. If it returns fewer, the remaining items go into the next batch
  */
-function inBatches<T, R>(all: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
-  let batch: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null;
-  return async function one(item): Promise<R> {
-    if (batch === null || batch.items.length === MAX_READS) {
-      const items: T[] = [];
-      const results = new Promise<void>(afterThisTurn).then(() => {
-        if (batch?.items === items) batch = null;
-        return all(items);
-      });
-      batch = { items, results };
+export function inBatches<T, R>(
+  all: (items: readonly T[]) => Promise<readonly R[]>,
+): (item: T) => Promise<R> {
+  const waiting: { readonly item: T; resolve(result: R): void; reject(error: unknown): void }[] = [];
+  let running = 0;
+  async function drain(): Promise<void> {
+    while (waiting.length > 0) {
+      const batch = waiting.splice(0, MAX_READS);
+      try {
+        const results = await all(batch.map(({ item }) => item));
+        for (const result of results) batch.shift()?.resolve(result);
+        waiting.unshift(...batch);
+      } catch (error) {
+        // Fail the waiting calls, too. Otherwise each batch of them would wait for a timeout of its own.
+        for (const { reject } of [...batch, ...waiting.splice(0)]) reject(error);
+      }
     }
-    const position = batch.items.push(item) - 1;
-    return (await batch.results)[position] ?? one(item);
-  };
+    running -= 1;
+  }
+  return (item) =>
+    new Promise((resolve, reject) => {
+      waiting.push({ item, resolve, reject });
+      if (running === MAX_QUERIES) return;
+      running += 1;
+      afterThisTurn(drain);
+    });
 }

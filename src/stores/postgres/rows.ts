@@ -169,7 +169,7 @@ export class Writes {
   readonly #sent: List = [];
   readonly #taken: List = [];
   readonly #kept: List = [];
-  /** The actor whose outbox messages are discarded, and which ones. Only a transaction's last change can discard. */
+  /** The actors whose outbox messages are discarded, and which ones. `Outbox` delivers none of them until the commit. */
   readonly #discarded: List = [];
 
   /** Adds one actor write to the transaction. Returns the actor's new state, or null if it no longer exists. */

@@ -435,8 +435,10 @@ begin
   -- Discard before inserting this commit's new messages, which the receiver's owner has not seen and must keep.
   if discarded is not null then
     fields := ${split('discarded')};
-    delete from outbox where receiver = fields[1] and is_undelivered;
-    if fields[2] = 'all' then delete from outbox where receiver = fields[1]; end if;
+    for at in 1 .. cardinality(fields) by 2 loop
+      delete from outbox where receiver = fields[at] and is_undelivered;
+      if fields[at + 1] = 'all' then delete from outbox where receiver = fields[at]; end if;
+    end loop;
   end if;
   if sent is not null then
     fields := ${split('sent')};
@@ -493,15 +495,30 @@ begin
   end loop;
 end $$;
 
--- Looks up idempotency records. place is the request's position in the arguments. outcome is null if the client has
--- already acknowledged the response.
-create function load_requests(keys text[], numbers bigint[])
-returns table (place bigint, index bigint, hash bigint, outcome text) ${READS} as $$ begin
-  return query
-    select k.place, r.index, r.hash, case when r.number >= 0 then r.outcome end
-    from unnest(keys, numbers) with ordinality k (key, number, place),
-      lateral (select * from requests where key = k.key and number = any(array[-1, k.number]) offset 0) r
-    where r.number >= 0 or r.index > k.number;
+-- Returns the view of a step, or null if the step is trimmed or damaged.
+create function intact_view(actor text, step_index bigint) returns text ${READS} as $$ begin
+  return (select ${WHOLE_VIEW} from steps s where s.name = actor and s.index = step_index);
+exception when data_corrupted then return null;
+end $$;
+
+-- Looks up idempotency records, with one row for each request, and stops early at a size limit. outcome is null if there
+-- is no record. view is set if it was too large for the record, and the history still has it.
+create function load_requests(names text[], keys text[], numbers bigint[])
+returns table (index bigint, hash bigint, outcome text, view text, is_acknowledged boolean) ${READS} as $$
+declare
+  bytes int := 0;
+begin
+  -- An outcome without its view ends with the list of emitted events; see encodeOutcome in rows.ts.
+  for index, hash, outcome, view, is_acknowledged in
+    select r.index, r.hash, r.outcome, case when right(r.outcome, 1) = ']' then intact_view(k.name, r.index) end,
+      exists(select from requests f where f.key = k.key and f.number = -1 and f.index > k.number offset 0)
+    from unnest(names, keys, numbers) k (name, key, number)
+    left join lateral (select * from requests where key = k.key and number = k.number offset 0) r on true
+  loop
+    return next;
+    bytes := bytes + coalesce(octet_length(outcome), 0) + coalesce(octet_length(view), 0);
+    exit when bytes >= ${PART_BYTES};
+  end loop;
 end $$;
 
 -- Returns, for each client, the highest request number that has an idempotency record or was acknowledged.

@@ -8,15 +8,13 @@ import {
   type OutboxMessage,
 } from '../../../machines/durable/changes.ts';
 import type { Claim } from '../../../machines/durable/ownership.machine.ts';
-import { type JsonText, OMITTED } from '../../../machines/json.ts';
-import type { IdempotencyKey, Outcome } from '../../../machines/operations.ts';
+import type { IdempotencyKey } from '../../../machines/operations.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { DueTimers } from '../due-timers.ts';
-import { isDamage } from './database.ts';
 import { decodeGroup, type Group, SELECT_GROUPS } from './lookups.ts';
 import {
   type ActorColumns,
@@ -29,7 +27,6 @@ import {
   toText,
   Writes,
 } from './rows.ts';
-import { WHOLE_VIEW } from './schema.ts';
 import type { Session } from './session.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
@@ -70,6 +67,14 @@ type Load = {
 };
 
 type MessageRead = MessageQuery & { done(messages: readonly OutboxMessage[]): void };
+/** A row returned by the SQL function `load_requests`. */
+type FoundRequest = {
+  readonly index: number;
+  readonly hash: number;
+  readonly outcome: string | null;
+  readonly view: string | null;
+  readonly is_acknowledged: boolean;
+};
 /** A row returned by the SQL function `find_messages`. */
 type FoundMessage = {
   readonly id: string;
@@ -258,8 +263,6 @@ export class PostgresStore implements ActorStore {
       batch.changes.push(change);
       batch.callbacks.push(done);
       batch.bytes += bytesOf(change);
-      // Close the batch after a discard. Otherwise the discard could delete a dead letter that a later change adds.
-      if (change.discarded !== undefined) batch.bytes = Number.POSITIVE_INFINITY;
     }
   }
 
@@ -538,41 +541,22 @@ export class PostgresStore implements ActorStore {
       (load): load is Load & { idempotencyKey: IdempotencyKey } => load.idempotencyKey !== null,
     );
     const results = new Map<Load, Loaded['storedResult']>();
-    if (keyed.length === 0) return results;
-    const rows = await this.#rows<{ place: number; index: number; hash: number; outcome: string | null }>(
-      'load_requests',
-      [
+    while (keyed.length > 0) {
+      const rows = await this.#rows<FoundRequest>('load_requests', [
+        keyed.map(({ name }) => toText(name)),
         keyed.map(({ idempotencyKey }) => encodeClientId(idempotencyKey.clientId).key),
         keyed.map(({ idempotencyKey }) => idempotencyKey.number),
-      ],
-    );
-    for (const { place, index, hash, outcome } of rows) {
-      const load = keyed[place - 1] as Load;
-      if (outcome !== null)
-        results.set(load, {
-          index,
-          hash,
-          outcome: await this.#restoreView(load.name, index, decodeOutcome(outcome)),
-        });
-      else if (!results.has(load)) results.set(load, 'expired');
+      ]);
+      for (const row of rows) results.set(keyed.shift() as Load, decodeStoredResult(row));
     }
     return results;
   }
+}
 
-  /**
-   * Restores the view (the actor's state as clients see it) in a stored response. A large view is omitted from the
-   * idempotency record, so it is read from the actor's history, if that step still exists and is intact.
-   */
-  async #restoreView(name: string, index: number, outcome: Outcome): Promise<Outcome> {
-    if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return outcome;
-    const text = `select ${WHOLE_VIEW} as view from $schema.steps s where name = $1 and index = $2`;
-    const [step] = await this.#session.retry(() =>
-      this.#session
-        .query<{ view: JsonText }>(text, [toText(name), index])
-        .catch((error) => (isDamage(error) ? [] : Promise.reject(error))),
-    );
-    return { ...outcome, view: fromText(step?.view ?? OMITTED) };
-  }
+function decodeStoredResult(row: FoundRequest): Loaded['storedResult'] {
+  const { index, hash, outcome, view } = row;
+  if (outcome === null) return row.is_acknowledged ? 'expired' : null;
+  return { index, hash, outcome: decodeOutcome(outcome + (view ?? '')) };
 }
 
 /**

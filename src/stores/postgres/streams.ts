@@ -5,7 +5,7 @@ import { answerText, nameOf } from '../../actors/model/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { type Database, DatabaseFailure, isDamage } from './database.ts';
-import { asUnavailable } from './reads.ts';
+import { asUnavailable, inBatches } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';
 import { mayBeCut } from './schema.ts';
 import type { Worker } from './worker.ts';
@@ -51,6 +51,7 @@ export class StepStreams {
    * an unchanged sum means that there is nothing new to read.
    */
   #mark = '';
+  readonly #checkOne = inBatches(this.#check.bind(this));
   #isReading = false;
   #isClosed = false;
   size = 0;
@@ -66,10 +67,10 @@ export class StepStreams {
   /** Prepares a stream of an actor's steps after the commit index `after`. Throws 410 if they are no longer stored. */
   async prepare(type: string, id: string, after: number | null): Promise<PreparedStream> {
     const name = nameOf(type, id);
-    const [check] = await this.#check([{ name, index: after ?? 0 }]).catch(asUnavailable);
-    const index = after ?? (check as Check).position;
+    const check = await this.#checkOne({ name, index: after ?? 0 }).catch(asUnavailable);
+    const index = after ?? check.position;
     if (this.#isClosed) throw unavailable('this node is shutting down');
-    if (after !== null && !check?.is_complete) throw changesGone(index);
+    if (after !== null && !check.is_complete) throw changesGone(index);
     return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
   }
 

@@ -9,7 +9,7 @@ import { hasPostgres, newSchema } from '../../support/postgres.ts';
  */
 const CALLS = [
   "load_actors('{5,6}')",
-  "load_requests('{5,6}', '{1,1}')",
+  "load_requests('{5,6}', '{5,6}', '{1,1}')",
   "highest_numbers('{5}')",
   "find_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', 5)",
   "find_messages('{1}', '{2}', '{}', '{}', 5)",

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout } from 'node:timers/promises';
 
-/** A TCP proxy between workers and their database, which can do harm to commits. */
+/** A TCP proxy between workers and their database, which can add latency and do harm to commits. */
 export class DatabaseProxy {
   /** The port of the server. A failover changes it. */
   target: number;
@@ -10,6 +11,11 @@ export class DatabaseProxy {
    * `hold` keeps it back until `release`, even if its worker gives up.
    */
   onCommit: () => 'pass' | 'cut' | 'drop' | 'hold' = () => 'pass';
+  /** The delay of each answer of the database. */
+  latencyMs = 0;
+  /** Called with each chunk that a worker sends. */
+  onRequest: (chunk: Buffer) => void = () => {};
+  #stalledUntilMs = 0;
   readonly #server = createServer((client) => this.#serve(client));
   readonly #sockets = new Set<Socket>();
   readonly #held: (() => Promise<unknown>)[] = [];
@@ -38,6 +44,11 @@ export class DatabaseProxy {
     for (const socket of this.#sockets) socket.removeAllListeners('data').removeAllListeners('close');
   }
 
+  /** Holds all answers of the database back for this long. */
+  stall(ms: number): void {
+    this.#stalledUntilMs = performance.now() + ms;
+  }
+
   /** Breaks the open connections. */
   cut(): void {
     for (const socket of this.#sockets) socket.destroy();
@@ -55,9 +66,15 @@ export class DatabaseProxy {
       this.#sockets.add(socket.on('error', () => {}));
       socket.on('close', () => this.#sockets.delete(socket));
     }
-    server.on('data', (chunk) => client.write(chunk)).on('close', () => client.destroy());
+    let passed: Promise<unknown> = Promise.resolve();
+    server.on('data', (chunk) => {
+      const delayMs = Math.max(this.latencyMs, this.#stalledUntilMs - performance.now());
+      passed = Promise.all([passed, delayMs > 0 && setTimeout(delayMs)]).then(() => client.write(chunk));
+    });
+    server.on('close', () => passed.then(() => client.destroy()));
     client.on('close', () => kept ?? server.end());
     client.on('data', (chunk: Buffer) => {
+      this.onRequest(chunk);
       if (kept !== null) return void kept.push(chunk);
       const harm = chunk.includes('commit_changes') ? this.onCommit() : 'pass';
       if (harm === 'pass' || harm === 'cut') server.write(chunk);
