@@ -32,7 +32,8 @@ export type Resting = 'absent' | 'active' | 'paused' | 'done' | 'suspended';
 export type DurableActorEvent =
   | { readonly type: 'create' }
   | { readonly type: 'send' }
-  | { readonly type: 'retry' }
+  /** An operator repeats what has failed: the step of a suspended actor, and the delivery of dead letters. */
+  | { readonly type: 'retry'; readonly hasDeadLetters: boolean }
   | { readonly type: 'pause' }
   | { readonly type: 'resume' }
   | { readonly type: 'replace' }
@@ -52,7 +53,7 @@ export type DurableActorEvent =
   | { readonly type: 'step.taken'; readonly isFinal: boolean }
   /** The machine has no enabled transition for the event. */
   | { readonly type: 'step.ignored' }
-  /** No state of the machine has a transition for the message, or the code cannot decode it. */
+  /** The code does not know the message, or the message comes from SQL and was not applied. */
   | { readonly type: 'step.unknown' }
   /** The machine has thrown, has passed its deadline, or has a value that cannot be stored. */
   | { readonly type: 'step.failed' }
@@ -74,7 +75,7 @@ export type DurableActorEffect =
   | { readonly type: 'refuse' }
   /** Leave the message in the outbox, and all later ones for this actor. */
   | { readonly type: 'hold' }
-  /** Keep the message as a dead letter, until code that knows it runs. Later messages pass it. */
+  /** Keep the message as a dead letter, until a retry or a new owner offers it again. Later messages pass it. */
   | { readonly type: 'keep' }
   /** Commit the deletion of the dead letters. */
   | { readonly type: 'discard' };
@@ -114,6 +115,7 @@ export const durableActorMachine = setup({
   guards: {
     isImplicit: guard(({ isExplicit }) => !isExplicit),
     isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
+    hasDeadLetters: guard('retry', (_context, { hasDeadLetters }) => hasDeadLetters),
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
     /** No client waits for this step of an active actor, so a refusal would lose its cause. */
     hasNoClient: guard(({ step }) => step?.from === 'active' && !isRequestType(step.cause)),
@@ -160,6 +162,7 @@ export const durableActorMachine = setup({
         timer: { target: 'stepping', actions: 'beginStep' },
         invocation: { target: 'stepping', actions: 'beginStep' },
         recover: { target: 'stepping', actions: 'beginStep' },
+        retry: { guard: 'hasDeadLetters', target: 'stepping', actions: 'beginStep' },
         pause: { target: 'paused', actions: 'pause' },
         resume: { target: 'stepping', actions: 'beginStep' },
         replace: { target: 'stepping', actions: 'beginStep' },

@@ -156,8 +156,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Lets a suspended actor go on from its state before the failure.
-   * @throws RequestFailed with status 409 if it is not suspended
+   * Lets a suspended actor go on from its state before the failure. Its dead letters are offered again afterwards.
+   * @throws RequestFailed with status 409 unless it is suspended, or is active and has dead letters
    */
   async retry(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
     return await this.#repair('retry', {}, options);

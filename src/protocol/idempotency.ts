@@ -1,6 +1,8 @@
-import { type Json, lengthOf, OMITTED } from '../../machines/json.ts';
+import type { OutboxMessage } from '../../machines/durable/changes.ts';
+import { escapeKey, type Json, lengthOf, OMITTED } from '../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../machines/operations.ts';
 import type { BackupRecord } from './backup.ts';
+import { DELETED_VIEW } from './stored-actors.ts';
 
 /** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */
 
@@ -11,10 +13,12 @@ export type StoredResult = {
   readonly outcome: Outcome;
   /** A hash of the request. It detects a different request that reuses the idempotency key. */
   readonly hash: number;
+  /** The actor whose data `outcome` holds, as `type/id`. Deleting that actor erases the outcome. */
+  readonly actor?: string | undefined;
 };
 
 /** A `StoredResult` as snapshots and backups hold it. */
-export type EncodedResult = readonly [index: number, outcome: Outcome, hash: number];
+export type EncodedResult = readonly [index: number, outcome: Outcome, hash: number, actor?: string];
 /** The results of one client, by their request numbers, as snapshots and backups hold them. */
 export type EncodedResults = readonly (readonly [number: number, result: EncodedResult])[];
 
@@ -45,12 +49,36 @@ const MAX_INLINE_LENGTH = { first: 100_000, later: 160 } as const;
 /** Replaces the outcome of a result that has moved to an overflow record. */
 export const OVERFLOWED = { type: 'send_ok', view: OMITTED, emitted: OMITTED } as const;
 
-export function encodeResult({ index, outcome, hash }: StoredResult): EncodedResult {
-  return [index, outcome, hash];
+/** What remains of a result after its actor was deleted. A retry still learns whether its request was applied. */
+export const ERASED = {
+  step: { type: 'send_ok', view: DELETED_VIEW, emitted: '[]' },
+  refusal: {
+    type: 'error',
+    code: ERROR.abort,
+    text: 'the actor has refused this request, and was deleted later',
+    refusal: { value: null, takes: [] },
+  },
+} as const satisfies Record<string, Outcome>;
+
+export function encodeResult({ index, outcome, hash, actor }: StoredResult): EncodedResult {
+  return actor === undefined ? [index, outcome, hash] : [index, outcome, hash, actor];
 }
 
-export function decodeResult([index, outcome, hash]: EncodedResult): StoredResult {
-  return { index, outcome, hash };
+export function decodeResult([index, outcome, hash, actor]: EncodedResult): StoredResult {
+  return { index, outcome, hash, actor };
+}
+
+/** Whether an outcome has data of its actor: a snapshot, or the state and the error message of a refusal. */
+export function hasActorData(outcome: Outcome, exists: () => boolean): boolean {
+  return (
+    outcome.type === 'send_ok' || (outcome.type === 'error' && outcome.refusal !== undefined && exists())
+  );
+}
+
+/** The key of an external event; null if it has none. The SQL function `send` builds the same client id. */
+export function keyOfMessage({ to, idempotencyKey }: OutboxMessage): IdempotencyKey | null {
+  if (idempotencyKey === undefined) return null;
+  return scopeToTarget({ clientId: escapeKey(idempotencyKey), number: 0, ackedBelow: 0 }, to);
 }
 
 /**
@@ -72,11 +100,11 @@ export function trimOutcome(outcome: Outcome, storedCount: number): Outcome {
 }
 
 /**
- * Whether an outcome is short enough for the record of its client. Otherwise it needs an overflow record.
+ * Whether a result is short enough for the record of its client. Otherwise it needs an overflow record.
  * @param storedCount how many results of this client are stored already
  */
-export function fitsInline(outcome: Outcome, storedCount: number): boolean {
-  const limit = storedCount === 0 ? MAX_INLINE_LENGTH.first : MAX_INLINE_LENGTH.later;
+export function fitsInline({ outcome, actor = '' }: StoredResult, storedCount: number): boolean {
+  const limit = (storedCount === 0 ? MAX_INLINE_LENGTH.first : MAX_INLINE_LENGTH.later) - actor.length;
   if (outcome.type === 'send_ok') return outcome.emitted.length <= limit;
   return outcome.type !== 'error' || lengthOf(outcome as Json) <= limit;
 }
@@ -99,9 +127,10 @@ export function encodeClientRecords(
 ): readonly ClientRecord[] {
   const records: { requests: string; floor: number; results: EncodedResults }[] = [];
   const lastDropped = results.at(-MAX_RESULTS - 1)?.number ?? -1;
-  const inline = results.slice(-MAX_RESULTS).map(({ number, index, outcome, hash }, position) => {
-    const result = encodeResult({ index, outcome: trimOutcome(outcome, position), hash });
-    if (fitsInline(outcome, position)) return [number, result] as const;
+  const inline = results.slice(-MAX_RESULTS).map((stored, position) => {
+    const { number, index, outcome, hash } = stored;
+    const result = encodeResult({ ...stored, outcome: trimOutcome(outcome, position) });
+    if (fitsInline(stored, position)) return [number, result] as const;
     records.push({ requests: overflowName(clientId, number), floor: 0, results: [[number, result]] });
     return [number, encodeResult({ index, outcome: OVERFLOWED, hash })] as const;
   });

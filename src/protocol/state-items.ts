@@ -8,7 +8,7 @@ const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string(), stamp: v.string() });
 const typed = v.object({ type: v.string() });
 /** The idempotency records of a client. */
-const results = v.array(v.tuple([count, v.tuple([count, typed, v.number()])]));
+const results = v.array(v.tuple([count, v.tuple([count, typed, v.number(), v.optional(v.string())])]));
 const delta = v.nullable(v.custom(isTextDelta));
 /** The fields of a history step after its number and its revision. */
 const stepFields = [count, v.string(), v.union([v.string(), delta]), v.string(), count] as const;
@@ -17,7 +17,7 @@ const basedText = v.nullable(v.tuple([count, delta]));
 const actor = v.tuple([
   v.custom(isEncodedRow),
   v.number(),
-  v.tuple([count, count, count]),
+  v.tuple([count, count, count, count]),
   steps,
   v.tuple([count, count, basedText, basedText]),
 ]);
@@ -60,6 +60,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
   ['waiting/', v.tuple([count, v.string()])],
   ['undelivered/', v.tuple([count, v.string()])],
+  ['keyed/', v.tuple([count, v.string()])],
   ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count])])],
 ];
 

@@ -1,4 +1,5 @@
 import type { ActorRow, ActorSummary, StoredStep } from '../../machines/durable/changes.ts';
+import { toJson } from '../../machines/json.ts';
 import { hash } from '../util/hash.ts';
 
 /** What the Raft store and the PostgreSQL store both keep about an actor, and the index keys that both use. */
@@ -17,6 +18,9 @@ export type StoredActor = {
 
 /** A step in the history of an actor, and the index at which it was committed. */
 export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
+
+/** The view of a deleted actor, in streams and in the answers to repeated requests. */
+export const DELETED_VIEW = toJson({ value: null, status: 'stopped', context: null, output: null });
 
 export const TIME_DIGITS = 16;
 

@@ -133,11 +133,12 @@ export class PostgresServer {
     return copy;
   }
 
-  /** Runs `pg_dump`. @returns a function that runs `pg_restore` with an option */
-  async dump(schema: string): Promise<(option: string) => Promise<unknown>> {
+  /** Runs `pg_dump`. @returns a function that runs `pg_restore` with an option, by default into this server */
+  async dump(schema: string): Promise<(option: string, target?: PostgresServer) => Promise<unknown>> {
     const [file, database] = [join(this.folder, `${schema}.dump`), `--dbname=${this.url}`];
     await run('pg_dump', database, '--format=custom', '--no-sync', `--schema=${schema}`, `--file=${file}`);
-    return (option) => run('pg_restore', database, '--single-transaction', option, file);
+    return (option, target = this) =>
+      run('pg_restore', `--dbname=${target.url}`, '--single-transaction', option, file);
   }
 
   get url(): string {

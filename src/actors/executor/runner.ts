@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { diffRows } from '../../protocol/delta.ts';
+import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { listInvocations } from '../model/record.ts';
 import { describeError, plainText } from '../model/values.ts';
@@ -108,13 +109,21 @@ export class Runner {
     const runTurn = (turn: Turn, done: StepReport[]) => {
       const turnMs = nowMs();
       let { row } = turn;
+      /** The idempotency keys of the external events that this turn has applied. The node does not know them yet. */
+      const usedKeys: string[] = [];
       for (const order of turn.steps) {
         if (wallMs() > order.startByMs) return;
+        const key = order.cause.type === 'message' ? keyOfMessage(order.cause.message) : null;
+        if (key !== null && usedKeys.includes(key.clientId)) {
+          done.push({ kind: 'unchanged', timeMs: wallMs(), durationMs: 0 });
+          continue;
+        }
         const before = row;
         const run = (fault: Fault | null) => this.#runStep(turn, before, { ...order, fault }, showsEvents);
         repeat = (fault) => done.push(run(fault));
         const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
         done.push(report);
+        if (key !== null && report.kind === 'stepped') usedKeys.push(key.clientId);
         const { row: after = before } = writesOf(report);
         row = after;
         if ((order.cause.type === 'message' && holdsMessage(report)) || nowMs() > turnMs + TURN_MS) return;

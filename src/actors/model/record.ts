@@ -195,9 +195,6 @@ export function viewText(value: unknown, status: string, context: unknown, outpu
   return toJson({ value, status, context, output });
 }
 
-/** The state that watch streams report for a deleted actor. */
-export const DELETED_VIEW = viewText(null, 'stopped', null);
-
 /** Builds the response to an event. Streams send the same for each step. */
 export function answerText(index: number, view: JsonText, emitted: JsonText): JsonText {
   return jsonObject({ index }, view, { emitted });

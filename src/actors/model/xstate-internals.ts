@@ -379,6 +379,8 @@ export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
 /** The types of the events whose `data` is the error of an invocation. */
 export const FAILURES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
+/** The types of the events that end a promise or an observable. */
+export const ENDINGS: readonly unknown[] = [RESOLVED, 'xstate.observable.complete', ...FAILURES];
 const STOP = { type: 'xstate.stop' };
 
 /**

@@ -1,6 +1,6 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { REQUESTS } from '../../../machines/durable/requests.ts';
-import { escapeKey, OMITTED } from '../../../machines/json.ts';
+import { OMITTED } from '../../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -8,10 +8,11 @@ import {
   isPlainKey,
   type Outcome,
 } from '../../../machines/operations.ts';
-import { buildReusedKeyError, scopeToTarget } from '../../protocol/idempotency.ts';
+import { buildReusedKeyError } from '../../protocol/idempotency.ts';
+import { DELETED_VIEW } from '../../protocol/stored-actors.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import { DELETED_VIEW, nameOf } from '../model/record.ts';
+import { nameOf } from '../model/record.ts';
 import type { Loaded } from './store.ts';
 
 /** A callback that receives a request's outcome and the commit index at which the request was applied. */
@@ -109,11 +110,10 @@ export class Deduplicator {
    * @param submit queues the job that delivers the event
    * @returns false if the event must wait for an in-flight request with the same key
    */
-  admitMessage(to: string, key: string, submit: (request: Request) => void): boolean {
-    const idempotencyKey = scopeToTarget({ clientId: escapeKey(key), number: 0, ackedBelow: 0 }, to);
+  admitMessage(to: string, idempotencyKey: IdempotencyKey, submit: (request: Request) => void): boolean {
     const { clientId } = idempotencyKey;
     // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
-    const resume = () => this.#host.canSubmit(to) && this.admitMessage(to, key, submit);
+    const resume = () => this.#host.canSubmit(to) && this.admitMessage(to, idempotencyKey, submit);
     const { copies, release } = this.#messages.get(clientId) ?? {
       copies: new Set<Request>(),
       release: this.#claim(idempotencyKey, resume),

@@ -30,6 +30,8 @@ type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] 
   hasUntried: boolean;
   /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
   tried: string | null;
+  /** Set after a `retry`: the next batch begins with the oldest dead letter. */
+  isRetryDue: boolean;
   /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
   isBlocked: boolean;
   /** The number of uncommitted changes that discard messages of this mailbox. */
@@ -60,7 +62,8 @@ export type OutboxHost = {
  * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
  *
  * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
- * arrives only with a new owner, so each owner retries each dead letter once, before other messages.
+ * arrives only with a new owner, so each owner retries each dead letter once, before other messages. The repair
+ * `retry` does that again, for external events that came before their receiver could take them.
  */
 export class Outbox {
   readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
@@ -110,6 +113,10 @@ export class Outbox {
     return this.#isFull(name) || this.#store.share?.isFull(name) === true;
   }
 
+  hasDeadLetters(name: string): boolean {
+    return (this.#mailboxes.get(name)?.undelivered ?? 0) > 0;
+  }
+
   /** Resumes delivery to an actor that earlier could not process its next message. */
   resume(name: string): void {
     const mailbox = this.#mailboxes.get(name);
@@ -143,6 +150,11 @@ export class Outbox {
       mailbox.isBlocked = false;
       if (mailbox.window !== null) mailbox.window.isHolding = true;
       return { discarded };
+    }
+    if (cause.type === 'retry' && mailbox !== undefined) {
+      mailbox.isRetryDue = true;
+      this.#schedule(mailbox);
+      this.#fill();
     }
     if (writesOf(result).emitted !== undefined) this.resume(name);
     return null;
@@ -194,11 +206,14 @@ export class Outbox {
     return null;
   }
 
-  #log(mailbox: Mailbox, { from, to }: OutboxMessage, reason: string): void {
+  #log(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
     mailbox.logged ??= new Set();
     if (mailbox.logged.has(reason)) return;
     mailbox.logged.add(reason);
-    const text = `${formatName(to)} keeps an event from ${formatName(from)} as undelivered: ${reason}. Deploy code that knows the event, or discard it`;
+    const advice = isExternal
+      ? 'Retry the actor when it can take the event'
+      : 'Deploy code that knows the event';
+    const text = `${formatName(to)} keeps an event from ${formatName(from)} as undelivered: ${reason}. ${advice}, or discard it`;
     this.#host.notify({ kind: 'undelivered event', actor: to, text });
   }
 
@@ -217,7 +232,7 @@ export class Outbox {
   /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
   #schedule(mailbox: Mailbox): void {
     const isBusy = mailbox.window !== null || mailbox.discards > 0;
-    if (!isBusy && !mailbox.isBlocked && (mailbox.waiting > 0 || mailbox.hasUntried)) {
+    if (!isBusy && !mailbox.isBlocked && (mailbox.waiting > 0 || mailbox.hasUntried || mailbox.isRetryDue)) {
       this.#ready.add(mailbox);
       return;
     }
@@ -238,6 +253,7 @@ export class Outbox {
   }
 
   #open(mailbox: Mailbox): void {
+    if (mailbox.isRetryDue) Object.assign(mailbox, { isRetryDue: false, hasUntried: true, tried: null });
     const { to, hasUntried: isUndelivered, tried } = mailbox;
     const count = isUndelivered ? mailbox.undelivered : mailbox.waiting;
     const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
@@ -283,6 +299,7 @@ function createMailbox(to: string): Mailbox {
     undelivered: 0,
     hasUntried: false,
     tried: null,
+    isRetryDue: false,
     isBlocked: false,
     discards: 0,
     window: null,

@@ -13,7 +13,7 @@ import {
   type Outcome,
 } from '../../../machines/operations.ts';
 import { diffRows } from '../../protocol/delta.ts';
-import { RETENTION_MS } from '../../protocol/idempotency.ts';
+import { keyOfMessage, RETENTION_MS } from '../../protocol/idempotency.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { innerFrames } from '../../util/format.ts';
@@ -298,12 +298,13 @@ export class Owner {
 
   /** Queues the job that delivers a message. Returns false if it must wait for a duplicate that is in flight. */
   #deliver(message: OutboxMessage): boolean {
-    const { id, to, traceparent, idempotencyKey } = message;
+    const { id, to, traceparent } = message;
+    const idempotencyKey = keyOfMessage(message);
     const isRecent = this.#host.wallMs() < this.#takenOverMs + TAKEOVER_MS;
     const isRepeat = isRecent && !id.startsWith(`${this.#store.epochOf(to)}-`);
     const cause = { type: 'message', message, traceparent, checked: this.#validator.get(message) } as const;
     const submit = (request?: Request) => this.#queue.submit(to, cause, request, isRepeat);
-    if (idempotencyKey !== undefined && this.#queue.holds(to))
+    if (idempotencyKey !== null && this.#queue.holds(to))
       return this.#deduplicator.admitMessage(to, idempotencyKey, submit);
     submit();
     return true;
@@ -453,7 +454,7 @@ export class Owner {
   ): ActorChange['request'] {
     const refusal = result.kind === 'refused' ? result.error : undefined;
     if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
-    if (cause.type === 'message' && (result.kind !== 'stepped' || result.isIgnored)) return undefined;
+    if (cause.type === 'message' && result.kind !== 'stepped') return undefined;
     const outcome = outcomeWithoutStep(cause, result);
     const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     if (plain === undefined) return record;

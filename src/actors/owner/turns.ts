@@ -234,7 +234,6 @@ export class Turns {
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
       return false;
     if (request !== undefined && request.storedResult !== null) return false;
-    if (request?.copies !== undefined && request.copies.size > 1) return false;
     if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
     if (cause.type === 'send') return request?.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;
@@ -287,6 +286,7 @@ export class Turns {
         ? { cause, result: UNCHANGED }
         : { cause: { type: 'timer', key: timer.key } };
     }
+    if (cause.type === 'retry') return { cause: { ...cause, hasDeadLetters: outbox.hasDeadLetters(name) } };
     if (cause.type === 'expire' && cause.index !== index) return { cause, result: UNCHANGED };
     const given = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
     if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')

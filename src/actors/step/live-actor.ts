@@ -2,9 +2,10 @@ import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { replaceObjects } from '../../util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { type Invocation, splitName, type TimerRecord } from '../model/record.ts';
-import { plainText, type Refs, refusing } from '../model/values.ts';
+import { plainText, type Refs, refusing, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
+import { DerivedKeys } from './keys.ts';
 
 /** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
 export type Address = readonly [name: string, child?: string];
@@ -17,8 +18,8 @@ export type StepContext = {
   readonly wallMs?: () => number;
   readonly epoch: string;
   /**
-   * A unique id for this step, used to derive the keys of its timers, children and messages. It is the empty string in
-   * the model checker (`actorum check`).
+   * A unique id for this step, for the keys of its timers, children and messages unless it has a stored cause. It is
+   * the empty string in the model checker (`actorum check`).
    */
   readonly token: string;
   /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
@@ -100,6 +101,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   #moved: Actor[] = [];
   #microsteps = 0;
   #keys = 0;
+  /** Set if the step has a stored cause. Otherwise its keys come from its token. */
+  #derivedKeys: DerivedKeys | null = null;
   /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
   readonly #newTimers: LiveTimer[] = [];
   #delaysFromMs: number;
@@ -116,6 +119,16 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.root = xstate.createRoot(name, type.systemId, this);
     this.#observe(this.root);
     if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
+  }
+
+  /** Makes all further keys of this step follow from its stored cause. The model checker keeps its numbered keys. */
+  deriveKeysFrom(...cause: readonly string[]): void {
+    if (this.#context.token !== '') this.#derivedKeys = new DerivedKeys([this.name, ...cause]);
+  }
+
+  /** Returns the id of the outgoing message at this position in the step. */
+  createMessageId(to: string, event: AnyEventObject, position: number): string {
+    return this.#derivedKeys?.create(['message', to, event.type]) ?? `${this.#context.token}.${position}`;
   }
 
   /** Starts the machine in its initial state. Rethrows any error from the machine. */
@@ -152,6 +165,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * type, the event goes to the outbox, where it waits as a dead letter for a later deploy.
    */
   fire(timer: LiveTimer): true {
+    this.deriveKeysFrom('timer', timer.key);
     this.timers = this.timers.filter((one) => one !== timer);
     // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
     for (const one of this.timers)
@@ -211,7 +225,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.#observe(child);
     if (this.phase !== 'stepping') return;
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
-    const key = this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
+    const key =
+      this.#deriveChildKey(child) ??
+      this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
     xstate.identify(child, id, key);
     this.adopt(child, child.logic);
   }
@@ -263,7 +279,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const ms = Math.max(0, delayMs) || 0;
     this.#followClock();
     const timer: LiveTimer = {
-      key: this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
+      key:
+        this.#derivedKeys?.create(['timer', stableIdOf(source), id, to[0], event?.type]) ??
+        this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
       dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
       event,
     };
@@ -389,6 +407,25 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (actor !== undefined) xstate.post(actor, event);
   }
 
+  /** The input is part of the key: a restored step that starts a child with another input does different work. */
+  #deriveChildKey(child: Actor): string | undefined {
+    if (this.#derivedKeys === null) return undefined;
+    const id = xstate.lacksId(child) ? 'x' : child.id;
+    const src = typeof child.src === 'string' ? child.src : null;
+    const work = ['child', stableIdOf(xstate.parentOf(child) as Actor), id, src, this.#encodeInput(child)];
+    return `${this.name}/${id}/${this.#derivedKeys.create(work)}`;
+  }
+
+  #encodeInput({ options }: Actor): string | null {
+    try {
+      return this.types.codec.encode(options.input ?? null, String, this);
+    } catch (error) {
+      // A child machine may get an input that it does not store. For an invocation, saving reports the error.
+      if (error instanceof Unstorable) return null;
+      throw error;
+    }
+  }
+
   /**
    * Generates a unique key for a timer or child. In `actorum check`, where the step token is empty, it uses the lowest
    * unused number so that identical states produce identical rows.
@@ -405,4 +442,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const { status, error } = xstate.snapshotOf(this.root);
     if (status === 'error') throw error;
   }
+}
+
+/** Returns an actor's id for a derived key. A generated id is left out, because it depends on earlier steps. */
+function stableIdOf({ id }: Actor): string | null {
+  return /^x:\d+$/.test(id) ? null : id;
 }

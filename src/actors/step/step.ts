@@ -4,6 +4,7 @@ import { type ActorRow, measureRow, type OutboxMessage } from '../../../machines
 import {
   type CauseType,
   type DurableActorEffect,
+  type DurableActorEvent,
   durableActorMachine,
   type Resting,
 } from '../../../machines/durable/durable-actor.machine.ts';
@@ -33,6 +34,7 @@ import {
 } from '../model/record.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import {
+  ENDINGS,
   FAILURES,
   isRunning,
   machineOf,
@@ -66,6 +68,7 @@ import {
  */
 export type Cause = { readonly traceparent?: string | undefined } & (
   | ActorRequest
+  | { readonly type: 'retry'; readonly hasDeadLetters: boolean }
   | { readonly type: 'recover' }
   /** Saves the migration of an active actor only if it starts a timer or an invocation. */
   | { readonly type: 'migrate'; readonly onlyToStart: true }
@@ -164,11 +167,7 @@ export function step(
     isExplicit,
     step: null,
   });
-  const isOutdated = () => row !== null && isLater(type.version, row.summary.version);
-  let { snapshot, effects } = stepper.step(
-    before,
-    cause.type === 'recover' ? { type: 'recover', isOutdated: isOutdated() } : { type: cause.type },
-  );
+  let { snapshot, effects } = stepper.step(before, toChartEvent(type, row, cause));
   let ran: MachineRun | null = null;
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
@@ -179,6 +178,17 @@ export function step(
   const result = applyEffects(effects, row, ran, () => buildRefusal(type, name, row, cause.type, ran));
   if (ran === null || ran.type === 'step.taken') return result;
   return { event: ran.event, failure: ran.failure, ...result };
+}
+
+function toChartEvent(
+  { version }: ActorType,
+  row: ActorRow | null,
+  cause: Exclude<Cause, { type: 'index' }>,
+): DurableActorEvent {
+  if (cause.type === 'retry')
+    return { type: 'retry', hasDeadLetters: 'hasDeadLetters' in cause && cause.hasDeadLetters };
+  if (cause.type !== 'recover') return { type: cause.type };
+  return { type: 'recover', isOutdated: row !== null && isLater(version, row.summary.version) };
 }
 
 /** Carries out what the chart has decided. The first effect determines the kind of the result. */
@@ -310,6 +320,7 @@ function runMachine(
       // initial context object, which is shared by all actors of this machine.
       // Its token must differ from that of every step. Those end with a number in base 36, so a letter alone would not do.
       const first = begin({ ...context, token: context.token && `${context.token}_c` });
+      if (cause.type === 'message') first.deriveKeysFrom('creation', cause.message.id);
       first.create(resolveInput(first, cause));
       row = cause.type === 'create' ? saveIndexed(first) : save(first);
     }
@@ -328,8 +339,14 @@ function runMachine(
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
-      const isRepair = isResumed || cause.type === 'resume' || cause.type === 'replace';
+      const isRepair =
+        isResumed || cause.type === 'resume' || cause.type === 'retry' || cause.type === 'replace';
       isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
+      // The sender of an external event cannot get a refusal, and would never repeat the event.
+      if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
+        const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not take ${event?.type}`;
+        return { type: 'step.unknown', reason, event };
+      }
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
       if (isIgnored && cause.type !== 'message') return { type: 'step.ignored', event, row };
       row = saveIndexed(live);
@@ -418,6 +435,8 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     const source = live.findActor(from ?? undefined);
     if (source === undefined || !isRunning(source)) return null;
     const event = live.withOwnRefs(cause.event);
+    // An invocation ends once. Its other events are not stored, and each attempt may send different ones.
+    if (to[1] === from && ENDINGS.includes(event?.type)) live.deriveKeysFrom(event.type, source.sessionId);
     if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
     return { event, run: () => live.deliver(to, event) };
   }
@@ -428,7 +447,7 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
   return { event, run: () => !environment.refusesEvent(event.type) && live.deliver([live.name], event) };
 }
 
-function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage): Delivery | Unknown {
+function prepareMessage(live: LiveActor, { id, event: text, child }: OutboxMessage): Delivery | Unknown {
   if (live.types.environment.lacksMessages) return { unknown: 'this build knows no events of other actors' };
   let event: AnyEventObject;
   try {
@@ -441,6 +460,7 @@ function prepareMessage(live: LiveActor, { event: text, child }: OutboxMessage):
   const machine = machineOf(receiver?.logic);
   if (machine !== null && !knowsEvent(machine, event.type))
     return { unknown: `the machine ${machine.id} does not know ${event.type}` };
+  live.deriveKeysFrom('message', id);
   return { event, run: () => receiver !== undefined && live.offer(receiver, event) };
 }
 
@@ -473,7 +493,7 @@ function restartInvocations(
 
 function buildMessages(
   instances: readonly LiveActor[],
-  { token, traceparent }: StepContext,
+  { traceparent }: StepContext,
 ): readonly OutboxMessage[] {
   if (instances.every(({ outgoing }) => outgoing.length === 0)) return [];
   return instances
@@ -485,7 +505,7 @@ function buildMessages(
       if (new TextEncoder().encode(splitName(to)[1]).length > MAX_ID_BYTES)
         throw new Unstorable(`it sends ${event.type} to an id of more than ${MAX_ID_BYTES} bytes`);
       return {
-        id: `${token}.${position}`,
+        id: live.createMessageId(to, event, position),
         from: live.name,
         to,
         ...(child === undefined ? {} : { child }),
@@ -538,7 +558,8 @@ function buildRefusal(
   if (ran?.failure !== undefined) return refused(ran.failure.text);
   if (cause === 'create') return refused(`${title} exists already`);
   if (status === 'paused') return refused(`${title} is paused; resume it first`);
-  if (cause === 'retry') return refused(`${title} is not suspended, so there is nothing to retry`);
+  if (cause === 'retry')
+    return refused(`${title} is not suspended and can take no dead letter, so there is nothing to retry`);
   if (status === 'done' && cause !== 'send')
     return refused(`${title} is done, so there is nothing to ${cause}`);
   if (status === 'error')

@@ -103,6 +103,8 @@ const SHORT_STEP = 400;
 
 /** Describes where the steps of an actor's history are stored. */
 type History = Pick<StoredActor, 'firstStep' | 'nextStep'> & {
+  /** The revision of the actor's first step; 0 if the actor comes from a backup. */
+  readonly born: number;
   /** Steps numbered `singleEnd` or higher are all stored in blocks or in `open`, never as separate items. */
   readonly singleEnd: number;
   /** The steps of the newest block, which is not full yet. They are kept encoded because every step rewrites them. */
@@ -123,7 +125,7 @@ type StepItem = readonly [number: number, revision: number, ...StepFields];
 /** An actor as read from its `actors/` item. In `row`, long texts that are stored separately are empty. */
 type Actor = StoredActor & History & { readonly texts: Texts };
 
-const NO_HISTORY: History = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
+const NO_HISTORY: Omit<History, 'born'> = { firstStep: 0, nextStep: 0, singleEnd: 0, open: [] };
 
 /** A group of actors with the same type and the same summary (mainly status, version and state value). */
 export type ActorGroup = ActorSummary & { readonly key: string; readonly count: number };
@@ -137,7 +139,7 @@ type ActorItem = readonly [
   readonly [
     row: EncodedRow,
     sinceMs: number,
-    numbers: readonly [firstStep: number, nextStep: number, singleEnd: number],
+    numbers: readonly [firstStep: number, nextStep: number, singleEnd: number, born: number],
     open: readonly StepItem[],
     texts: readonly [firstBase: number, nextBase: number, view: BasedText | null, details: BasedText | null],
   ],
@@ -207,7 +209,7 @@ export class ActorTables {
       const before = this.#read(name);
       const { row, texts } = writeTexts(this.#items, { name }, decodeRow(record.row), before, index);
       // Steps restored from a backup are stored whole, and as separate items.
-      const history = { firstStep, nextStep, singleEnd: nextStep, open: [] };
+      const history = { born: 0, firstStep, nextStep, singleEnd: nextStep, open: [] };
       this.#put(name, before, { row, index, sinceMs, ...history, texts });
     } else if ('history' in record) {
       const fields: StepFields = [record.before, ...record.step, 0];
@@ -227,7 +229,7 @@ export class ActorTables {
     const { row } = written;
     let { texts } = written;
     let { index = revision, sinceMs = 0 } = before ?? {};
-    let history: History = before ?? NO_HISTORY;
+    let history: History = before ?? { ...NO_HISTORY, born: revision };
     if (step !== undefined) {
       if (before?.row.summary.value !== row.summary.value) sinceMs = timeMs;
       const { cause, limit } = step;
@@ -240,8 +242,8 @@ export class ActorTables {
       history = trimmed;
     }
     if (emitted !== undefined) index = revision;
-    const { firstStep, nextStep, singleEnd, open } = history;
-    this.#put(name, before, { row, index, sinceMs, firstStep, nextStep, singleEnd, open, texts });
+    const { born, firstStep, nextStep, singleEnd, open } = history;
+    this.#put(name, before, { row, index, sinceMs, born, firstStep, nextStep, singleEnd, open, texts });
     return written;
   }
 
@@ -418,7 +420,7 @@ export class ActorTables {
       this.#items.add(stepName(BLOCKS, name, nextStep - BLOCK), [revision, open], { asText: true });
       open = [];
     }
-    return { firstStep: kept, nextStep, singleEnd, open };
+    return { born: history.born, firstStep: kept, nextStep, singleEnd, open };
   }
 
   /** Deletes the stored steps numbered `from` up to, but not including, `to`. A block is deleted with its last step. */
@@ -481,6 +483,12 @@ export function toBackupRecords(
   );
 }
 
+/** Whether the actor that had this name at `revision` is gone. A later actor may have the name now. */
+export function isDeletedSince(items: Pick<FrozenItems, 'get'>, name: string, revision: number): boolean {
+  const item = items.get(ACTORS + sortable(name)) as ActorItem | undefined;
+  return item === undefined || decodeActor(item).born > revision;
+}
+
 function toStepRecord(items: BaseReader, history: string, item: StepItem): ActorRecord {
   const [number, index, before] = item;
   return { history, number, index, before, step: encodeStep(decodeStepItem(items, history, item).step) };
@@ -499,12 +507,13 @@ function measureStep([, cause, view, emitted]: StepFields): number {
 }
 
 function decodeActor([index, [row, sinceMs, numbers, open, texts]]: ActorItem): Actor {
-  const [firstStep, nextStep, singleEnd] = numbers;
+  const [firstStep, nextStep, singleEnd, born] = numbers;
   const [firstBase, nextBase, view, details] = texts;
   return {
     row: decodeRow(row),
     index,
     sinceMs,
+    born,
     firstStep,
     nextStep,
     singleEnd,
@@ -513,14 +522,24 @@ function decodeActor([index, [row, sinceMs, numbers, open, texts]]: ActorItem): 
   };
 }
 
-function encodeActor({ row, index, sinceMs, firstStep, nextStep, singleEnd, open, texts }: Actor): ActorItem {
+function encodeActor({
+  row,
+  index,
+  sinceMs,
+  born,
+  firstStep,
+  nextStep,
+  singleEnd,
+  open,
+  texts,
+}: Actor): ActorItem {
   const { firstBase, nextBase, view, details } = texts;
   return [
     index,
     [
       encodeRow(splitRow({ row, texts })),
       sinceMs,
-      [firstStep, nextStep, singleEnd],
+      [firstStep, nextStep, singleEnd, born],
       open,
       [firstBase, nextBase, view, details],
     ],

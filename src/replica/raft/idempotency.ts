@@ -6,6 +6,7 @@ import {
   decodeResult,
   type EncodedResult,
   type EncodedResults,
+  ERASED,
   encodeResult,
   fitsInline,
   isOverflowed,
@@ -18,6 +19,8 @@ import {
 } from '../../protocol/idempotency.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { isDeletedSince } from './actor-tables.ts';
+import { hasKeyedMessage } from './outbox-tables.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
 /** The idempotency records of one client. */
@@ -126,18 +129,19 @@ export class IdempotencyRecords {
     const { results, ackedBelow } = this.#readClient(clientId);
     const found = results.get(number);
     if (found === undefined) return number < ackedBelow ? 'expired' : null;
-    if (!isOverflowed(found)) return decodeResult(found);
+    if (!isOverflowed(found)) return readResult(this.#items, found);
     const overflow = this.#readClient(overflowName(clientId, number)).results.get(number);
-    return overflow === undefined ? 'expired' : decodeResult(overflow);
+    return overflow === undefined ? 'expired' : readResult(this.#items, overflow);
   }
 
   /** Stores the result of a request, and deletes the results that its client has acknowledged. */
   record(
     key: IdempotencyKey,
-    { index, outcome, hash: requestHash }: StoredResult,
+    stored: StoredResult,
     { retentionMs = RETENTION_MS.internal, isNewKey = false }: RecordOptions = {},
   ): void {
     const { clientId, number, ackedBelow } = key;
+    const { index, outcome, hash: requestHash, actor } = stored;
     const client = isNewKey ? createClient() : this.#readClient(clientId);
     const { results } = client;
     client.index = index;
@@ -149,8 +153,13 @@ export class IdempotencyRecords {
         index,
         clientId,
       );
-    const result = encodeResult({ index, outcome: trimOutcome(outcome, results.size), hash: requestHash });
-    if (fitsInline(outcome, results.size)) results.set(number, result);
+    const result = encodeResult({
+      index,
+      outcome: trimOutcome(outcome, results.size),
+      hash: requestHash,
+      actor,
+    });
+    if (fitsInline(stored, results.size)) results.set(number, result);
     else {
       results.set(number, encodeResult({ index, outcome: OVERFLOWED, hash: requestHash }));
       const name = overflowName(clientId, number);
@@ -191,13 +200,15 @@ export class IdempotencyRecords {
     const minute = Math.max(nextMinute, readMinute(items));
     items.set(CLOCK, [index, minute] satisfies ClockItem);
     this.flush();
+    const hasKeyed = hasKeyedMessage(items);
     for (const [name, [sinceIndex, clientIds]] of this.#listDue(minute, SWEPT_CLIENTS)) {
       const group = name.slice(name.lastIndexOf('/') + 1);
       items.set(name, undefined);
       for (const clientId of clientIds) {
         const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS + clientId) ?? [];
-        if (lastMinute >= minute) {
-          addExpiry(items, expiryName(lastMinute, group), sinceIndex, clientId);
+        // A key lasts while a duplicate of its event is in the outbox.
+        if (lastMinute >= minute || (hasKeyed && hasKeyedMessage(items, clientId))) {
+          addExpiry(items, expiryName(Math.max(lastMinute, minute), group), sinceIndex, clientId);
           continue;
         }
         items.set(REQUESTS + clientId, undefined);
@@ -248,7 +259,10 @@ export function createRecordEncoder(items: FrozenItems): (name: string, item: Js
   const [[, clock] = []] = items.scan(CLOCK);
   const [, minute = 0] = (clock ?? []) as Partial<ClockItem>;
   return (name, item) => {
-    const [, floor, results, lastMinute] = item as readonly [number, number, readonly Json[], number];
+    const [, floor, stored, lastMinute] = item as unknown as ClientItem;
+    const results = stored.map(
+      ([number, result]) => [number, encodeResult(readResult(items, result))] as Json,
+    );
     const retentionMs = Math.max(0, lastMinute - minute) * MINUTE_MS;
     return { requests: name.slice(REQUESTS.length), floor, results, retentionMs };
   };
@@ -267,6 +281,14 @@ export function loadClientRecord(
   const lastMinute = computeLastMinute(items, retentionMs);
   items.set(REQUESTS + clientId, [index, floor, results, lastMinute]);
   items.set(expiryName(lastMinute, `${index}.${position}`), [index, [clientId]] satisfies ExpiryItem);
+}
+
+/** Decodes a result, without the data of an actor that was deleted since. No index leads from an actor to its results. */
+function readResult(items: Pick<FrozenItems, 'get'>, encoded: EncodedResult): StoredResult {
+  const result = decodeResult(encoded);
+  const { index, outcome, actor } = result;
+  if (actor === undefined || !isDeletedSince(items, actor, index)) return result;
+  return { index, outcome: outcome.type === 'error' ? ERASED.refusal : ERASED.step, hash: result.hash };
 }
 
 function createClient(): Client {

@@ -6,6 +6,7 @@ import type {
 } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
+import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { sortable } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';
@@ -19,15 +20,17 @@ import type { StateItems } from './state-items.ts';
  * | `outbox/id`                  | `[position in its commit, message]`      |
  * | `waiting/receiver/order`     | the id of a message that waits           |
  * | `undelivered/receiver/order` | the id of a dead letter                  |
+ * | `keyed/key/id`               | the id of a message with that key        |
  * | `mailboxes/receiver/`        | `[receiver, waiting, characters, dead letters]` |
  *
- * The last three are indexes. They let the leader count, page and discard messages without reading their events.
+ * The last four are indexes. They let the leader count, page and discard messages without reading their events.
  */
 export const OUTBOX = 'outbox/';
 const WAITING = 'waiting/';
 const UNDELIVERED = 'undelivered/';
+const KEYED = 'keyed/';
 const MAILBOXES = 'mailboxes/';
-export const OUTBOX_PREFIXES = [OUTBOX, WAITING, UNDELIVERED, MAILBOXES];
+export const OUTBOX_PREFIXES = [OUTBOX, WAITING, UNDELIVERED, KEYED, MAILBOXES];
 
 type MessageItem = readonly [revision: number, readonly [position: number, OutboxMessage]];
 type IndexItem = readonly [number, id: string];
@@ -98,6 +101,7 @@ export class OutboxTables {
     const [, [, message]] = item;
     this.#items.add(OUTBOX + message.id, item);
     this.#items.add(indexName(item), [0, message.id]);
+    this.#indexKey(message, [0, message.id]);
     this.#count(message, 1);
   }
 
@@ -106,8 +110,14 @@ export class OutboxTables {
     if (item === undefined) return undefined;
     this.#items.set(OUTBOX + id, undefined);
     this.#items.set(indexName(item), undefined);
+    this.#indexKey(item[1][1], undefined);
     this.#count(item[1][1], -1);
     return item;
+  }
+
+  #indexKey(message: OutboxMessage, entry: IndexItem | undefined): void {
+    const key = keyOfMessage(message);
+    if (key !== null) this.#items.set(keyPrefixOf(key.clientId) + message.id, entry);
   }
 
   #discard(to: string, which: NonNullable<ActorChange['discarded']>): void {
@@ -117,6 +127,8 @@ export class OutboxTables {
         this.#items.set(name, undefined);
       }
     }
+    for (const [name, [, id]] of [...this.#items.scan<IndexItem>(keyPrefixOf(to))])
+      if (this.#items.get(OUTBOX + id) === undefined) this.#items.set(name, undefined);
     const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
     this.#putCounts({ to, waiting, characters, undelivered: 0 });
   }
@@ -138,6 +150,16 @@ export class OutboxTables {
       this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, undelivered]]);
     else if (exists) this.#items.set(name, undefined);
   }
+}
+
+/** Whether a message has this idempotency key, or any key. Such messages come from a backup of PostgreSQL. */
+export function hasKeyedMessage(items: StateItems, clientId?: string): boolean {
+  return items.page(clientId === undefined ? KEYED : keyPrefixOf(clientId), null, 1).length > 0;
+}
+
+/** A client id is the receiver, a line break and the key. So the receiver alone gives the prefix of all its keys. */
+function keyPrefixOf(clientId: string): string {
+  return `${KEYED}${sortable(clientId)}\n`;
 }
 
 /** Converts a stored outbox message to a backup record. */

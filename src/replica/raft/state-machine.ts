@@ -19,6 +19,7 @@ import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
+import { hasActorData } from '../../protocol/idempotency.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { handlerActors, VALUE, type WorkloadHandler } from '../handler.ts';
@@ -30,7 +31,7 @@ import {
   type RegisterType,
   type StoredRegister,
 } from '../register-type.ts';
-import { ActorTables, type AppliedChange } from './actor-tables.ts';
+import { ActorTables, type AppliedChange, isDeletedSince } from './actor-tables.ts';
 import { applyRestore, RESTORING, type RestoreStatus, readRestoreStatus } from './backup.ts';
 import { applyRecovery } from './disaster-recovery.ts';
 import { IdempotencyRecords } from './idempotency.ts';
@@ -289,11 +290,13 @@ export class ReplicatedState {
   #commit(op: CommitOperation, term: number): void {
     const index = this.revision;
     const change = this.tables.apply(decodeChange(op), index);
-    const { request, cause } = change;
+    const { name, request, cause } = change;
     if (request !== undefined) {
       const { idempotencyKey, hash, retentionMs } = request;
       const options = { retentionMs, isNewKey: op.isNewKey };
-      this.idempotency.record(idempotencyKey, { index, outcome: outcomeOf(change), hash }, options);
+      const outcome = outcomeOf(change);
+      const actor = hasActorData(outcome, () => !isDeletedSince(this.items, name, index)) ? name : undefined;
+      this.idempotency.record(idempotencyKey, { index, outcome, hash, actor }, options);
     }
     if (cause !== undefined)
       this.items.add(STEP_LOG + index, [index, JSON.stringify([index, encodeChange(change)])]);

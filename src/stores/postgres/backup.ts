@@ -16,7 +16,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
-import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
+import { VIEW_BYTES, VISIBLE_REQUESTS, WHOLE_VIEW } from './schema.ts';
 import type { Worker } from './worker.ts';
 
 /** The number of rows that a backup fetches in one round trip, by the size of a row. One row can reach 12 MB. */
@@ -121,24 +121,25 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     series: string;
     floor: number;
     retention_ms: number;
-    results: [number, number, string, number][];
+    results: [number, number, string, number, string | null][];
   }>(
     `select coalesce(max(series), key) as series, coalesce(max(index) filter (where number < 0), 0) as floor,
-       coalesce(json_agg(json_build_array(number, index, outcome, hash) order by number)
+       coalesce(json_agg(json_build_array(number, index, outcome, hash, actor) order by number)
          filter (where number >= 0), '[]') as results,
        greatest(0, ceil(1000 * extract(epoch from max(expires_at) - now()))) as retention_ms,
        sum(octet_length(outcome)) as bytes
-     from $schema.requests group by key`,
+     from ${VISIBLE_REQUESTS} v group by key`,
     'bytes',
     ({ series, floor, results, retention_ms: retentionMs }) =>
       encodeClientRecords(
         fromText(series),
         floor,
-        results.map(([number, index, outcome, hash]) => ({
+        results.map(([number, index, outcome, hash, actor]) => ({
           number,
           index,
           outcome: decodeOutcome(outcome),
           hash,
+          actor: actor === null ? undefined : fromText(actor),
         })),
         retentionMs,
       ),

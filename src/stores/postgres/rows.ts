@@ -10,16 +10,23 @@ import {
 import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../../machines/durable/encoding.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
-import { DELETED_VIEW } from '../../actors/model/record.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
 import {
   decodeClientRecord,
+  hasActorData,
+  keyOfMessage,
   RETENTION_MS,
   type StoredResult,
   trimOutcome,
 } from '../../protocol/idempotency.ts';
 import { diffEntries } from '../../protocol/index-entries.ts';
-import { groupKey, isSameSummary, type StoredActor, timeField } from '../../protocol/stored-actors.ts';
+import {
+  DELETED_VIEW,
+  groupKey,
+  isSameSummary,
+  type StoredActor,
+  timeField,
+} from '../../protocol/stored-actors.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 import { type Base, extendBase, formatDelta } from './step-views.ts';
@@ -156,6 +163,8 @@ type Count = ActorSummary & { readonly type: string; readonly summary: string; c
  */
 type List = (string | number | boolean | null)[];
 
+const GARBAGE_DELAYS = { outcomes: '0', steps: '1 minute', tombstone: '1 hour' } as const;
+
 /** Collects the rows that one transaction writes. */
 export class Writes {
   /** Maps the name of each modified actor to its latest state, or to null if the actor was deleted. */
@@ -184,7 +193,8 @@ export class Writes {
       const { clientId, number } = request.idempotencyKey;
       const outcome = trimOutcome(outcomeOf(change), 0);
       const { hash, retentionMs = RETENTION_MS.internal } = request;
-      this.#remember(clientId, number, { index, outcome, hash }, retentionMs);
+      const actor = hasActorData(outcome, () => before !== null) ? name : undefined;
+      this.#remember(clientId, number, { index, outcome, hash, actor }, retentionMs);
     }
     if (row === undefined || (row === null && before === null)) return before;
     const after =
@@ -209,7 +219,8 @@ export class Writes {
       const { clientId, ackedBelow, results } = decodeClientRecord(record);
       const retentionMs = Math.min(record.retentionMs ?? RETENTION_MS.internal, RETENTION_MS.most);
       for (const result of results) this.#remember(clientId, result.number, result, retentionMs);
-      if (ackedBelow > 0) this.#request(clientId, -1, ackedBelow, 0, '', retentionMs);
+      const { key, series } = encodeClientId(clientId);
+      if (ackedBelow > 0) this.#requests.push(key, series, -1, ackedBelow, 0, '', null, retentionMs);
     }
   }
 
@@ -285,7 +296,7 @@ export class Writes {
       // To save database writes, do not delete an old history row on every step. Delete them in batches instead, each a
       // quarter of the maximum history length.
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
-      if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard(name, own, first);
+      if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard('steps', name, own, first);
       firstStep = first;
       // Store the step as a delta from an earlier step, its base. A base cannot be deleted while a step needs it, so
       // start a new base after `part` steps. Also start one when the deltas together are larger than the full view.
@@ -307,8 +318,9 @@ export class Writes {
 
   #delete(name: string, index: number, before: PostgresActor): null {
     this.#step(name, index, -1, before.index, { cause: '{}', view: DELETED_VIEW, emitted: '[]' });
-    this.#discard(name, index, before.nextStep);
-    this.#discard(name, index, null);
+    this.#discard('steps', name, index, before.nextStep);
+    this.#discard('tombstone', name, index);
+    this.#discard('outcomes', name, index);
     return null;
   }
 
@@ -347,44 +359,30 @@ export class Writes {
     else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
   }
 
-  /**
-   * Schedules garbage collection of the actor's history rows numbered below `firstStep`. If `firstStep` is null, the
-   * actor's tombstone row is collected instead.
-   */
-  #discard(name: string, index: number, firstStep: number | null): void {
-    this.#garbage.push(
-      toText(name),
-      partitionOf(name),
-      index,
-      firstStep,
-      firstStep === null ? '1 hour' : '1 minute',
-    );
+  /** Schedules garbage collection of an actor's data up to `index`. Of its steps, those from `firstStep` on stay. */
+  #discard(
+    kind: keyof typeof GARBAGE_DELAYS,
+    name: string,
+    index: number,
+    firstStep: number | null = null,
+  ): void {
+    this.#garbage.push(toText(name), partitionOf(name), index, firstStep, kind, GARBAGE_DELAYS[kind]);
   }
 
   #remember(
     clientId: string,
     number: number,
-    { index, outcome, hash }: StoredResult,
-    retentionMs: number,
-  ): void {
-    this.#request(clientId, number, index, hash, encodeOutcome(outcome), retentionMs);
-  }
-
-  #request(
-    clientId: string,
-    number: number,
-    index: number,
-    hash: number,
-    outcome: string,
+    { index, outcome, hash, actor = '' }: StoredResult,
     retentionMs: number,
   ): void {
     const { key, series } = encodeClientId(clientId);
-    this.#requests.push(key, series, number, index, hash, outcome, retentionMs);
+    this.#requests.push(key, series, number, index, hash, encodeOutcome(outcome), toText(actor), retentionMs);
   }
 
   #send({ isUndelivered, ...message }: OutboxMessage, index: number, position: number): void {
     const { id, to, event } = message;
     this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
     this.#sent.push(event.length, isUndelivered === true, JSON.stringify(message));
+    this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''));
   }
 }

@@ -1,3 +1,5 @@
+import { ERASED } from '../../protocol/idempotency.ts';
+
 /**
  * The schema of the PostgreSQL store, as a list of migrations. Never edit a migration once it is released. `$schema` is
  * a placeholder for the schema name. docs/postgres.md describes the tables.
@@ -51,6 +53,16 @@ export const WHOLE_VIEW = `case when s.base is null then s.view else $schema.app
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end`;
 /** SQL that returns the approximate size of the full view of the `steps` row `s`, without applying its delta. */
 export const VIEW_BYTES = 'coalesce(s.length, octet_length(s.view))';
+
+/** SQL for the outcome of the `requests` row `r` once it is erased, in the form of `encodeOutcome` in rows.ts. */
+const ERASED_OUTCOME = `case when starts_with(r.outcome, '{') then '${JSON.stringify(ERASED.refusal)}'
+  else '2 []${ERASED.step.view}' end`;
+/** SQL for the table `requests` without the data of deleted actors, which `sweep` may not have erased yet. */
+export const VISIBLE_REQUESTS = `(
+  select r.key, r.series, r.number, r.index, r.hash, r.expires_at, a.name as actor,
+    case when r.actor is not null and a.name is null then ${ERASED_OUTCOME} else r.outcome end as outcome
+  from $schema.requests r left join lateral (
+    select name from $schema.actor_rows where name = r.actor and born <= r.index offset 0) a on true)`;
 
 const TABLES = `
 create table store (
@@ -167,20 +179,22 @@ create table steps (
   primary key (name, index)
 );
 
--- History steps scheduled for deletion: those up to index that are numbered below first_step. Deletion waits until due,
--- so that slow streams can catch up.
+-- An actor's data up to index that sweep removes when it is due: 'steps' numbered below first_step, the 'tombstone' of
+-- its deletion, or the 'outcomes' in its idempotency records. Steps wait, so that slow streams can catch up.
 create table garbage (
-  id bigint generated always as identity primary key,
   due timestamptz not null,
-  index bigint not null,
+  index bigint,
   first_step bigint,
   partition smallint not null,
-  name text collate "C" not null
+  name text collate "C",
+  kind text,
+  primary key (index, name, kind)
 );
 create index on garbage (due);
 
 -- Idempotency records, by client id (key) and request number. In the row with the number -1, index holds the number
 -- below which the client has acknowledged all answers. A long client id is kept in series, and key has its hash.
+-- actor is set if outcome holds data of that actor.
 create table requests (
   number bigint,
   index bigint not null,
@@ -189,12 +203,14 @@ create table requests (
   key text collate "C",
   series text,
   outcome text not null,
+  actor text collate "C",
   primary key (key, number)
 );
 create index on requests (expires_at);
+create index on requests (actor, index) where actor is not null;
 
 -- Pending messages between actors. epoch is that of the last owner that has counted the message, characters is the
--- length of the event, and is_undelivered marks a dead letter.
+-- length of the event, and is_undelivered marks a dead letter. client_id names the idempotency record of its key.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
@@ -206,11 +222,14 @@ create table outbox (
   is_undelivered boolean not null default false,
   id text collate "C" primary key,
   receiver text collate "C" not null,
-  message text not null
+  message text not null,
+  client_id text collate "C"
 );
 -- These indexes are partial, so that the planner cannot pick one of them for a lookup by id and scan it whole.
 create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
 create index on outbox (receiver, is_undelivered, position, index, place) where receiver is not null;
+create index on outbox (position) where position > 0;
+create index on outbox using hash (client_id) where client_id is not null;
 `;
 
 const SESSIONS = `
@@ -274,6 +293,19 @@ create function present_timeline() returns text ${WRITES} as $$ begin
 exception when others then return null;
 end $$;
 
+-- Returns a position behind all messages, and moves the sequence there. Logical replication does not copy its value.
+create function realign_position() returns bigint ${WRITES} as $$
+declare
+  highest constant bigint := coalesce((select max(position) from outbox where position > 0), 0);
+  drawn bigint;
+begin
+  loop
+    drawn := nextval('outbox_position');
+    if drawn > highest then return drawn; end if;
+    perform setval('outbox_position', highest);
+  end loop;
+end $$;
+
 -- Starts a worker's session. If the worker must retry later, returns the reason as a string. To detect lost commits,
 -- the worker passes its latest confirmed commit (known_index) and its previous session (null if that had none).
 create function join_cluster(
@@ -312,6 +344,8 @@ begin
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
       floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
+  perform realign_position();
+  if has_function_privilege('public', 'send'::regproc, 'execute') then revoke execute on function send from public; end if;
   update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
   insert into sessions (session, process, worker, address, program, code, lease, expires_at, last_index) values (
     own, own_process, own_worker, own_address, own_program, own_code, lease_ms * interval '1 ms',
@@ -420,13 +454,13 @@ begin
   end if;
   if old_steps is not null then
     fields := ${split('old_steps')};
-    insert into garbage (name, partition, index, first_step, due)
-    ${selectRows("?, ?::smallint, ?::bigint, nullif(?, '')::bigint, now() + ?::interval")};
+    insert into garbage (name, partition, index, first_step, kind, due)
+    ${selectRows("?, ?::smallint, ?::bigint, nullif(?, '')::bigint, ?, now() + ?::interval")};
   end if;
   if new_requests is not null then
     fields := ${split('new_requests')};
-    insert into requests (key, series, number, index, hash, outcome, expires_at)
-    ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?, now() + ?::bigint * interval '1 ms'")} on conflict do nothing;
+    insert into requests (key, series, number, index, hash, outcome, actor, expires_at)
+    ${selectRows("?, nullif(?, ''), ?::bigint, ?::bigint, ?::bigint, ?, nullif(?, ''), now() + ?::bigint * interval '1 ms'")} on conflict do nothing;
   end if;
   if kept is not null then
     fields := ${split('kept')};
@@ -442,8 +476,8 @@ begin
   end if;
   if sent is not null then
     fields := ${split('sent')};
-    insert into outbox (position, id, receiver, partition, index, place, characters, is_undelivered, message)
-    ${selectRows('batch_position, ?, ?, ?::smallint, ?::bigint, ?::int, ?::int, ?::boolean, ?')};
+    insert into outbox (position, id, receiver, partition, index, place, characters, is_undelivered, message, client_id)
+    ${selectRows("batch_position, ?, ?, ?::smallint, ?::bigint, ?::int, ?::int, ?::boolean, ?, nullif(?, '')")};
   end if;
   if taken is not null then
     fields := ${split('taken')};
@@ -503,17 +537,17 @@ end $$;
 
 -- Looks up idempotency records, with one row for each request, and stops early at a size limit. outcome is null if there
 -- is no record. view is set if it was too large for the record, and the history still has it.
-create function load_requests(names text[], keys text[], numbers bigint[])
+create function load_requests(keys text[], numbers bigint[])
 returns table (index bigint, hash bigint, outcome text, view text, is_acknowledged boolean) ${READS} as $$
 declare
   bytes int := 0;
 begin
   -- An outcome without its view ends with the list of emitted events; see encodeOutcome in rows.ts.
   for index, hash, outcome, view, is_acknowledged in
-    select r.index, r.hash, r.outcome, case when right(r.outcome, 1) = ']' then intact_view(k.name, r.index) end,
+    select r.index, r.hash, r.outcome, case when right(r.outcome, 1) = ']' then intact_view(r.actor, r.index) end,
       exists(select from requests f where f.key = k.key and f.number = -1 and f.index > k.number offset 0)
-    from unnest(names, keys, numbers) k (name, key, number)
-    left join lateral (select * from requests where key = k.key and number = k.number offset 0) r on true
+    from unnest(keys, numbers) k (key, number)
+    left join lateral (select * from ${VISIBLE_REQUESTS} v where key = k.key and number = k.number offset 0) r on true
   loop
     return next;
     bytes := bytes + coalesce(octet_length(outcome), 0) + coalesce(octet_length(view), 0);
@@ -605,13 +639,17 @@ returns table (name text, due_ms numeric) ${READS_TIMES} as $$ begin
   end loop;
 end $$;
 
--- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain.
-create function sweep(floor_keys text[], floor_series text[], floors bigint[], most int) returns boolean ${WRITES} as $$
+-- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain. All
+-- transactions that called send before settled_ms have ended, so only records that expired before then are deleted.
+create function sweep(floor_keys text[], floor_series text[], floors bigint[], settled_ms bigint, most int)
+returns boolean ${WRITES} as $$
 declare
   old garbage;
   oldest_base bigint;
   swept int := 0;
-  expired int;
+  erased int := 0;
+  changed int;
+  expired tid[];
   cancelled tid[];
 begin
   insert into requests select -1, f.floor, 0, now() + interval '1 hour', f.key, f.series, ''
@@ -620,15 +658,25 @@ begin
   for place in 1 .. cardinality(floor_keys) loop
     delete from requests where key = floor_keys[place] and number between 0 and floors[place] - 1;
   end loop;
-  delete from requests where ctid = any(array(
-    select ctid from requests where expires_at < now() order by expires_at limit most for update skip locked));
-  get diagnostics expired = row_count;
+  expired := array(
+    select ctid from requests where expires_at < least(now(), to_timestamp(settled_ms / 1000.0))
+    order by expires_at limit most for update skip locked);
+  -- A key lasts while a duplicate of its event is in the outbox. The update changes the ctid, so the row is not deleted.
+  update requests r set expires_at = now() + interval '1 minute'
+    where ctid = any(expired) and exists(select from outbox where client_id = coalesce(r.series, r.key) offset 0);
+  delete from requests where ctid = any(expired);
   -- Only one worker at a time runs the rest, so that two cannot deadlock.
-  if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return expired = most; end if;
-  for old in delete from garbage where id = any(array(select id from garbage where due < now() order by due limit most)) returning *
+  if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return cardinality(expired) = most; end if;
+  for old in delete from garbage where ctid = any(array(select ctid from garbage where due < now() order by due limit most)) returning *
   loop
     swept := swept + 1;
-    if old.first_step is not null then
+    if old.kind = 'outcomes' then
+      update requests r set outcome = ${ERASED_OUTCOME}, actor = null where ctid = any(array(
+        select ctid from requests where actor = old.name and index <= old.index limit most - erased));
+      get diagnostics changed = row_count;
+      erased := erased + changed;
+      if exists(select from requests where actor = old.name and index <= old.index) then insert into garbage select old.*; end if;
+    elsif old.kind = 'steps' then
       -- Keep any step that a remaining step's delta is based on, and all later steps, so that streams see no gap.
       select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
       delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
@@ -650,7 +698,7 @@ begin
     where 0 in (count, total));
   delete from summaries where ctid = any(cancelled);
   delete from sessions where ended_at < now() - interval '7 days' and last_index < highest_index();
-  return most in (expired, swept);
+  return most in (cardinality(expired), swept, erased);
 end $$;
 `;
 
@@ -793,12 +841,11 @@ create view waiting_events as
 
 /** The SQL function `send`, with which applications send events to actors. It has the same limits as the HTTP API. */
 const SEND = String.raw`
--- Must match partitionOf in rows.ts: FNV-1a over the name's UTF-16 code units, then the MurmurHash3 finalizer.
-create function partition_of(name text) returns smallint language plpgsql immutable strict as $$
+-- Returns the UTF-16 code units of a text.
+create function code_units(given text) returns int[] language plpgsql immutable strict as $$
 declare
-  bytes constant bytea := convert_to(name, 'UTF8');
-  word constant bigint := 4294967296;
-  hash bigint := 2166136261;
+  bytes constant bytea := convert_to(given, 'UTF8');
+  units int[] := '{}';
   place int := 0;
   width int;
   code int;
@@ -812,41 +859,81 @@ begin
     end loop;
     place := place + width;
     if code > 65535 then
-      hash := (hash # (55296 + ((code - 65536) >> 10))) * 16777619 % word;
+      units := units || (55296 + ((code - 65536) >> 10));
       code := 56320 + (code & 1023);
     end if;
-    hash := (hash # code) * 16777619 % word;
+    units := units || code;
+  end loop;
+  return units;
+end $$;
+
+-- Must match partitionOf in rows.ts: FNV-1a over the name's UTF-16 code units, then the MurmurHash3 finalizer.
+create function partition_of(name text) returns smallint language plpgsql immutable strict as $$
+declare
+  word constant bigint := 4294967296;
+  hash bigint := 2166136261;
+  unit int;
+begin
+  foreach unit in array $schema.code_units(name) loop
+    hash := (hash # unit) * 16777619 % word;
   end loop;
   hash := (hash # (hash >> 16))::numeric * 2246822507 % word;
   hash := (hash # (hash >> 13))::numeric * 3266489909 % word;
   return (hash # (hash >> 16)) & 255;
 end $$;
 
--- Adds an event to the outbox, inside the caller's transaction. It reads no table and locks no row, so it never blocks
--- or waits for a worker. The worker that owns the receiver validates and deduplicates the event later.
-create function send(type text, id text, event jsonb, idempotency_key text default null) returns void
+-- Must match escapeKey in machines/json.ts, which escapes UTF-16 code units.
+create function escape_key(key text) returns text language plpgsql immutable strict as $$ begin
+  if key !~ '[^ -~]|^ | $' then return key; end if;
+  return (
+    select string_agg(case when unit between 33 and 126 or (unit = 32 and place not in (1, cardinality(units))) then chr(unit)
+      else '%' || lpad(to_hex(unit), 4, '0') end, '' order by place)
+    from $schema.code_units(key) units, unnest(units) with ordinality u (unit, place));
+end $$;
+
+-- Reports whether the session's role was granted send. A restore without privileges opens every function to PUBLIC,
+-- until a worker joins and revokes that again.
+create function may_send() returns boolean language plpgsql stable set search_path = $schema, pg_temp as $$ begin
+  if not has_function_privilege('public', 'send'::regproc, 'execute') then return true; end if;
+  return exists(
+    select from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+    where p.oid = 'send'::regproc and a.grantee <> 0
+      and pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), a.grantee, 'usage'));
+end $$;
+
+-- Adds an event to the outbox, inside the caller's transaction, and returns the id of the message. It locks no row, so
+-- it never blocks or waits for a worker. The worker that owns the receiver validates and deduplicates the event later.
+create function send(type text, id text, event jsonb, idempotency_key text default null) returns text
 language plpgsql security definer set search_path = $schema, pg_temp as $$
 declare
   name constant text := replace(replace(type, '%', '%25'), '/', '%2F') || '/' || id;
   message_id constant text := gen_random_uuid();
-  -- Wrap a malformed event, because the code that displays dead letters expects an object with a type.
-  body constant text := case when jsonb_typeof(event -> 'type') = 'string' then event
-    else jsonb_build_object('type', '', 'malformed', event) end;
+  receiver constant text := replace(name, E'\x01', E'\x01' || '1');
+  body constant text := event;
   problem constant text := case
     when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
     when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
     when id in ('.', '..') then 'clients remove this id from addresses; choose another one'
     when length(idempotency_key) not between 1 and 255 then 'idempotency_key must be null, or have 1 to 255 characters'
-    when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body)) end;
+    when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body))
+    when jsonb_typeof(event) = 'string' then 'event is a JSON string; pass the object itself if your driver encodes jsonb'
+    when jsonb_typeof(event -> 'type') is distinct from 'string' or event ->> 'type' = ''
+      then 'event must be an object with a type, such as {"type": "PAID"}'
+    when starts_with(event ->> 'type', 'xstate.') and event ->> 'type' <> 'xstate.route'
+      then format('%s is an event that only XState may send', left(event ->> 'type', 60)) end;
 begin
+  if not may_send() then raise 'permission denied for function send' using errcode = 'insufficient_privilege'; end if;
   if problem is not null then
     raise 'cannot send to % %: %', quote_nullable(left(type, 60)), quote_nullable(left(id, 60)), problem
       using errcode = 'invalid_parameter_value';
   end if;
-  insert into outbox (position, index, place, id, receiver, partition, characters, message) values (
-    nextval('outbox_position'), 0, 0, message_id, replace(name, E'\x01', E'\x01' || '1'), partition_of(name), length(body),
+  -- Read the outbox only until a worker has joined this server. The read makes serializable callers conflict.
+  insert into outbox (position, index, place, id, receiver, partition, characters, client_id, message) values (
+    case when (select server from store) = present_server() then nextval('outbox_position') else realign_position() end,
+    0, 0, message_id, receiver, partition_of(name), length(body), receiver || E'\n' || escape_key(idempotency_key),
     json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body,
       'isExternal', true, 'idempotencyKey', idempotency_key)));
+  return message_id;
 end $$;
 revoke execute on function send from public;
 `;

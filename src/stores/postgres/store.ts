@@ -543,7 +543,6 @@ export class PostgresStore implements ActorStore {
     const results = new Map<Load, Loaded['storedResult']>();
     while (keyed.length > 0) {
       const rows = await this.#rows<FoundRequest>('load_requests', [
-        keyed.map(({ name }) => toText(name)),
         keyed.map(({ idempotencyKey }) => encodeClientId(idempotencyKey.clientId).key),
         keyed.map(({ idempotencyKey }) => idempotencyKey.number),
       ]);

@@ -20,9 +20,10 @@ import { counted } from '../../util/format.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
-import { encodeClientId, PARTITIONS, partitionOf } from './rows.ts';
+import { PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
 import { PostgresStore } from './store.ts';
+import { startSweeping } from './sweeper.ts';
 
 /**
  * The cluster state as recorded in the database: the sessions of all workers, oldest first, and the session that owns
@@ -101,7 +102,6 @@ const WORTH_A_BATCH = 16;
 const WORTH_TWO_BATCHES = 40;
 const DRAIN_POLL_MS = 2;
 const PROMISES_POLL_MS = 50;
-const SWEEP = { idleMs: 1000, busyMs: 20, rows: 2000 } as const;
 /** A database outage is logged as a warning only after SQL statements have been failing for this long. */
 const OUTAGE_MS = 500;
 
@@ -390,7 +390,7 @@ export class Worker {
       );
     this.#ownership = this.#own(own, joined.index, sentMs);
     this.#reader = this.#ownership.session;
-    this.#sweepAfter(this.#ownership, SWEEP.idleMs);
+    startSweeping(this.#ownership.session, this.#ownership.store.ackedBelow);
     this.#tell({ type: 'joined' });
   }
 
@@ -537,30 +537,6 @@ export class Worker {
     this.#windingDownMs = null;
     session.close();
     this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
-  }
-
-  /** Schedules periodic garbage collection of old history rows and idempotency records, in batches of limited size. */
-  #sweepAfter(ownership: Ownership, delayMs: number): void {
-    const { session, store } = ownership;
-    const sweep = async () => {
-      const floors = [...store.ackedBelow].map(([clientId, floor]) => ({
-        ...encodeClientId(clientId),
-        floor,
-      }));
-      store.ackedBelow.clear();
-      const values = [
-        floors.map(({ key }) => key),
-        floors.map(({ series }) => series),
-        floors.map(({ floor }) => floor),
-        SWEEP.rows,
-      ];
-      const { database } = session;
-      const rows = await session.attempt(() =>
-        database.rows<{ sweep: boolean }>('sweep', values, database.read),
-      );
-      this.#sweepAfter(ownership, rows?.[0]?.sweep ? SWEEP.busyMs : SWEEP.idleMs);
-    };
-    session.timers.set('sweep', delayMs, () => session.run(sweep));
   }
 
   #onStatement(failure: DatabaseFailure | null): void {

@@ -168,6 +168,7 @@ function Heading({ type, id, actor }: HeadingProps) {
             <span class="grow" />
             <span class="row">
               {actor.status === 'error' ? repair('retry', 'Retry', 'main') : null}
+              {actor.status === 'active' && actor.undeliveredCount ? repair('retry', 'Retry') : null}
               {actor.status === 'paused' ? repair('resume', 'Resume', 'main') : null}
               {actor.status === 'active' ? repair('pause', 'Pause') : null}
               <button type="button" class="danger" disabled={action.isBusy} onClick={remove}>

@@ -13,7 +13,7 @@ const MAX_SHOWN = 100;
 
 const MAX_LETTERS = 10;
 
-/** The events that are kept for an actor because its code does not know them. Shows nothing without any. */
+/** The events that are kept for an actor because it could not take them. Shows nothing without any. */
 export function UndeliveredEvents({
   path,
   letters,
@@ -43,7 +43,7 @@ export function UndeliveredEvents({
         <Problem text={action.problem} />
         <ul>
           <li class="wrong">
-            This code does not know these events. They arrive when code that knows them runs.
+            The code or the state did not take these events. A retry or a deploy offers them again.
           </li>
           {shown.map(({ from, event: { type, ...fields } }, place) => (
             <li key={place}>

@@ -15,7 +15,6 @@ const CAUSES: readonly DurableActorEvent[] = [
     [
       'create',
       'send',
-      'retry',
       'pause',
       'resume',
       'replace',
@@ -30,6 +29,7 @@ const CAUSES: readonly DurableActorEvent[] = [
   ).map((type) => ({
     type,
   })),
+  ...[true, false].map((hasDeadLetters) => ({ type: 'retry', hasDeadLetters }) as const),
   ...[true, false].map((isOutdated) => ({ type: 'recover', isOutdated }) as const),
 ];
 const ENDS: readonly DurableActorEvent[] = [
@@ -64,17 +64,19 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
     if (running === null) {
       const runs = {
         absent: type === 'create' || (!isExplicit && (type === 'send' || type === 'message')),
-        active: [
-          'send',
-          'message',
-          'timer',
-          'invocation',
-          'recover',
-          'resume',
-          'replace',
-          'fire',
-          'migrate',
-        ].includes(type),
+        active:
+          [
+            'send',
+            'message',
+            'timer',
+            'invocation',
+            'recover',
+            'resume',
+            'replace',
+            'fire',
+            'migrate',
+          ].includes(type) ||
+          (event.type === 'retry' && event.hasDeadLetters),
         paused: ['resume', 'replace', 'migrate'].includes(type),
         suspended:
           ['retry', 'resume', 'replace'].includes(type) || (event.type === 'recover' && event.isOutdated),
@@ -108,9 +110,9 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
-  // Five resting states for each input. A step begins with nine causes in active, three in paused, four in suspended, three
+  // Five resting states for each input. A step begins with ten causes in active, three in paused, four in suspended, three
   // in done, and three or one in absent.
-  worlds: [{ model, states: 2 * (5 + 9 + 3 + 4 + 3) + 3 + 1 }],
+  worlds: [{ model, states: 2 * (5 + 10 + 3 + 4 + 3) + 3 + 1 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
   equivalent: {

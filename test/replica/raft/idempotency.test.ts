@@ -8,6 +8,7 @@ import {
   REQUESTS,
   SWEPT_CLIENTS,
 } from '../../../src/replica/raft/idempotency.ts';
+import { OutboxTables } from '../../../src/replica/raft/outbox-tables.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
@@ -46,6 +47,24 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
   }
   expect(Array.from(items.scan(''), ([name]) => name)).toEqual(['minutes']);
 });
+
+it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
+  'a key outlasts a waiting duplicate, until %j',
+  (end) => {
+    const items = new StateItems();
+    const [records, outbox] = [new IdempotencyRecords(items), new OutboxTables(items)];
+    const keys = ['bill/b\npaid', 'bill/b\npai'].map(once);
+    for (const key of keys) records.record(key, { index: 1, outcome: { type: 'write_ok' }, hash: 0 });
+    const message = { id: 'm', from: 'sql/shop', to: 'bill/b', event: '{}', idempotencyKey: 'paid' };
+    outbox.load({ message, index: 0, place: 0 });
+    records.forget(100, 2);
+    expect(keys.filter((key) => records.find(key) !== null)).toEqual([keys[0]]);
+    expect(records.clock.isSweeping).toBe(false);
+    outbox.apply({ name: 'bill/b', timeMs: 0, ...end }, 3);
+    records.forget(101, 4);
+    expect(Array.from(items.scan(''), ([name]) => name)).toEqual(['minutes']);
+  },
+);
 
 it('no item grows with the long results of a series, and each is repeated alike until the floor passes it', () => {
   const items = new StateItems();

@@ -177,7 +177,8 @@ it('gives an idempotency key to one actor, for good', async () => {
   expect(countsOf(first)).toEqual([1, 1]);
   await ask('DELETE', '/actors/c/b');
   await restart();
-  expect([await add('a'), await add('b')]).toEqual(first);
+  const erased = { ...first[1], value: null, status: 'stopped', context: null, emitted: [] };
+  expect([await add('a'), await add('b')]).toEqual([first[0], erased]);
   expect((await ask('GET', '/actors/c/b')).status).toBe(404);
 });
 

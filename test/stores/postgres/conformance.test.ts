@@ -13,6 +13,8 @@ const FILES = [
   'server/http/authorization',
   'server/http/disclosure',
   'client/ref',
+  'regressions/restore-bills-under-new-keys',
+  'regressions/deleted-actor-stays-in-its-keys',
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {

@@ -9,13 +9,14 @@ import { hasPostgres, newSchema } from '../../support/postgres.ts';
  */
 const CALLS = [
   "load_actors('{5,6}')",
-  "load_requests('{5,6}', '{5,6}', '{1,1}')",
+  "load_requests('{5,6}', '{1,1}')",
   "highest_numbers('{5}')",
   "find_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', 5)",
   "find_messages('{1}', '{2}', '{}', '{}', 5)",
   "read_messages('{}', '{}', '{1,2}', '{false,false}', '{null,6}', '{1,1}', '{5,5}', '{9,9}')",
   "due_timers('{1,2}', 2000, '', 1e9, 2)",
-  "sweep('{7}', '{null}', '{2}', 5)",
+  "sweep('{7}', '{null}', '{2}', 9000000000000, 3)",
+  'realign_position()',
   "read_actors('{1}', '{1}', 5, 9)",
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
@@ -28,8 +29,8 @@ const fill = (first: number, last: number) =>
     "actor_rows select i, 0, 0, 1, 1, i, i % 4, false, name, 's', '{}', '', '[]'",
     "steps select i, 0, 0, name, '', '', ''",
     'index_entries select name',
-    "requests select 1, 1, 1, now(), name, null, ''",
-    "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400)",
+    "requests select 1, 1, 1, now() - interval '1 s', name, null, '', name",
+    "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400), -i",
   ]
     .map(
       (rows) =>

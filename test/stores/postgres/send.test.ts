@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, setup } from 'xstate';
+import { escapeKey } from '../../../machines/json.ts';
 import { partitionOf } from '../../../src/stores/postgres/rows.ts';
 import { codePoint } from '../../support/code-point.ts';
 import { hasPostgres } from '../../support/postgres.ts';
@@ -93,20 +94,83 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect.poll(() => sql('select * from $schema.waiting_events'), PATIENT).toEqual([]);
   });
 
+  it('keeps an event that comes too early, until a retry delivers it', async () => {
+    const { send, read, expectSeen, client, sql } = await start(1);
+    const actor = client.actor('a/b', 'x');
+    await actor.create();
+    for (const n of [1, 1, 2]) await send('a/b', 'x', { type: 'PAY', n }, `payment ${n}`);
+    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(3);
+    // This retry is too early, too. The note behind it shows that it has ended.
+    await actor.retry();
+    await send('a/b', 'x', { type: 'NOTE', n: 0 });
+    await expectSeen('x', [0]);
+    await actor.send({ type: 'OPEN' });
+    await actor.retry();
+    await expect.poll(() => sql('select from $schema.waiting_events'), PATIENT).toEqual([]);
+    await expectSeen('x', [0, 1, 2]);
+    await actor.send({ type: 'NOTE', n: 3 });
+    await expect(actor.retry()).rejects.toThrow('nothing to retry');
+  });
+
+  it('drops a duplicate that waits for longer than its key lasts', async () => {
+    const { send, connect, read, expectSeen, client, sql } = await start(1);
+    const actor = client.actor('a/b', 'x');
+    const keys = ['dead letter', 'waiting', ` long 😀${'é'.repeat(100)}`, 'uncommitted', 'no duplicate'];
+    const expectKeys = (count: number) =>
+      expect
+        .poll(() => sql('select from $schema.requests where number = 0 and actor is not null'), PATIENT)
+        .toHaveLength(count);
+    await actor.create();
+    await send('a/b', 'x', { type: 'PAY', n: 0 }, keys[0]);
+    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(1);
+    await actor.send({ type: 'OPEN' });
+    for (const [n, idempotencyKey] of keys.entries())
+      await actor.send({ type: 'PAY', n }, { idempotencyKey });
+    await actor.pause();
+    await send('a/b', 'x', { type: 'NOTE', n: 5 });
+    await expect.poll(() => sql('select from $schema.outbox where epoch = 0'), PATIENT).toEqual([]);
+    for (const n of [1, 2]) await send('a/b', 'x', { type: 'PAY', n }, keys[n]);
+    const late = await connect();
+    await late.query('begin');
+    await late.send('a/b', 'x', { type: 'PAY', n: 3 }, keys[3]);
+
+    await sql('update $schema.requests set expires_at = now() where number = 0');
+    for (const index of range(3)) {
+      await sql(`insert into $schema.garbage values (now(), ${index}, 0, 0, 'shows a sweep', 'steps')`);
+      await expect.poll(() => sql('select from $schema.garbage'), PATIENT).toEqual([]);
+    }
+    await late.query('commit');
+    await expectKeys(4);
+    await actor.resume();
+    await actor.retry();
+    await expect.poll(() => sql('select from $schema.waiting_events'), PATIENT).toEqual([]);
+    await expectSeen('x', range(6));
+    await sql("update $schema.requests set expires_at = now() - interval '1 minute'");
+    await expectKeys(0);
+  });
+
   it('keeps what it cannot deliver, and goes on', async () => {
     const { send, query, read, expectSeen, ask, role, restart } = await start(1);
-    const malformed = [null, 17, ['type'], { type: 5 }];
-    const refused = [{ type: 'xstate.stop' }, { type: 'TYPO' }, { type: 'NOTE', n: 'bug' }];
-    await send('nothing', 'x', { type: 'NOTE' });
-    for (const event of [...malformed, ...refused, { type: 'NOTE', n: 1 }])
-      await send('a/b', 'x', event, 'k');
+    for (const event of [
+      null,
+      17,
+      ['type'],
+      { type: 5 },
+      { type: '' },
+      { type: 'xstate.stop' },
+      '{"type": "NOTE"}',
+    ])
+      await expect(send('a/b', 'x', event)).rejects.toMatchObject({ code: '22023' });
+    await expect(query("select $schema.send('a/b', 'x', null)")).rejects.toThrow('an object with a type');
+    const refused = [{ type: 'TYPO' }, { type: 'NOTE', n: 'bug' }];
+    expect((await send('nothing', 'x', { type: 'NOTE' })).rows[0].send).toHaveLength(36);
+    for (const event of [...refused, { type: 'NOTE', n: 1 }]) await send('a/b', 'x', event, 'k');
     for (const n of ['one', 2]) await send('strict', 'x', { type: 'NOTE', n });
     await expectSeen('x', [1]);
     await expectSeen('x', [4], 'strict');
-    const kept = [...malformed.map((event) => ({ type: '', malformed: event })), ...refused];
     expect(await read('x')).toMatchObject({
       status: 'active',
-      undelivered: kept.map((event) => ({ from: `sql/${role}`, event })),
+      undelivered: refused.map((event) => ({ from: `sql/${role}`, event })),
     });
     expect((await read('x', 'strict'))?.undelivered).toMatchObject([{ event: { n: 'one' } }]);
     // JSON.parse would round the first two, and JSON.stringify cannot write the third.
@@ -127,12 +191,15 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(send('a/b', 'x', {}, '')).rejects.toThrow('idempotency_key must');
     await expect(send('a/b', 'x', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     await expect(query('select from $schema.outbox')).rejects.toMatchObject({ code: '42501' });
-    const names = [...fc.sample(fc.string({ unit: codePoint }), 300), 'a', 'é', '€'].map((name) =>
+    const names = [...fc.sample(fc.string({ unit: codePoint }), 300), 'a', 'é', '€', '  a b% '].map((name) =>
       name.replaceAll('\0', ''),
     );
-    const { rows } = await query('select name, $schema.partition_of(name) from unnest($1::text[]) name', [
-      names,
-    ]);
-    expect(rows).toEqual(names.map((name) => ({ name, partition_of: partitionOf(name) })));
+    const { rows } = await query(
+      'select name, $schema.partition_of(name), $schema.escape_key(name) from unnest($1::text[]) name',
+      [names],
+    );
+    expect(rows).toEqual(
+      names.map((name) => ({ name, partition_of: partitionOf(name), escape_key: escapeKey(name) })),
+    );
   });
 });

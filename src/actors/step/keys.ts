@@ -1,0 +1,27 @@
+import { sha256 } from '@noble/hashes/sha2.js';
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
+
+const KEY_BYTES = 12;
+
+/**
+ * Derives the keys of a step's timers, children and messages from the stored cause of that step. A restore brings the
+ * cause back, so the step runs again, and the same work must get the same key. See docs/decisions/0065-derived-keys.md.
+ */
+export class DerivedKeys {
+  readonly #cause: readonly string[];
+  /** How often the step has started each piece of work. */
+  readonly #counts = new Map<string, number>();
+
+  /** @param cause identifies a timer, a message or the result of a promise. Only one committed step may have it */
+  constructor(cause: readonly string[]) {
+    this.#cause = cause;
+  }
+
+  /** @param work says what is started. Its position does not count, because a restored step may start other work, too */
+  create(work: readonly unknown[]): string {
+    const text = JSON.stringify([this.#cause, work]);
+    const count = this.#counts.get(text) ?? 0;
+    this.#counts.set(text, count + 1);
+    return `${bytesToHex(sha256(utf8ToBytes(text)).subarray(0, KEY_BYTES))}.${count}`;
+  }
+}
