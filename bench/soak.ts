@@ -1,41 +1,52 @@
-import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
 import { formatNumber } from '../src/util/format.ts';
-import { BUNDLE } from '../test/end-to-end/node-process.ts';
-import { leaderOf, ServedCluster } from '../test/server/served-cluster.ts';
 import { HOSTILE_EVENTS } from '../test/support/hostile.ts';
 import { measureMemory } from '../test/support/memory.ts';
+import { hasPostgres } from '../test/support/postgres.ts';
+import { Deployment, type Fault, IDS, PATIENCE_MS, until } from './soak/deployment.ts';
 import { Shop } from './soak/shop.ts';
 
-const HELP = `Usage: npm run soak:actors -- [--minutes 20] [--rate 100]
+const HELP = `Usage: npm run soak:actors -- [--store raft|postgres] [--minutes 20] [--rate 100]
 
-Three real nodes take --rate orders a second, and charge them at a local payment service. The first half of the time
-has kills, deploys, a rollback, full disks and a restore into a new cluster. Then a hostile actor type loops, blocks,
-exits and fills the heap, which must cause no election. The rest has no faults, because a restart would hide a leak.
-Run "npm run build" first. Memory and full disks need Linux, with prlimit.
+Three real nodes with small heaps take --rate orders a second, and charge them at a local payment service. With
+--store postgres, they share a temporary database that is 20 ms away.
+
+The first half of the time has kills, deploys that signal all processes, a rollback, short outages, full disks or a
+database crash, a backlog that exceeds the heap, and a restore into a new cluster. Each comes at least once. Then a
+hostile actor type loops, blocks, exits and fills the heap, which must cost no term or lease. The rest has no faults,
+because a restart would hide a leak.
+
+No machine without a bug may be suspended, and all open work must run again within a minute of each fault.
+Run "npm run build" first. The soak needs Linux, with prlimit.
 
 Exit status: 0 all checks hold, 1 one does not, 2 wrong usage.`;
 
-const IDS = ['n1', 'n2', 'n3'];
-const MACHINES = join(import.meta.dirname, 'soak/machines.ts');
-const HOSTILE = join(import.meta.dirname, '../test/support/hostile.ts');
 /** Customers go away while the orders of so many seconds are open. Their retries would overload this process. */
 const BACKLOG_S = 8;
 /** Caches and the log need some minutes to fill. */
 const SHORTEST_QUIET_MS = 5 * 60_000;
 /** How much the peak of the last third of the quiet time may exceed that of the third before it. */
 const MAX_GROWTH = 1.1;
-const PATIENCE_MS = 180_000;
+const RECOVERY_MS = 60_000;
+const HEAP_MB = 256;
+/** A restore loses more than one period of the subscriptions. */
+const LOST_MS = 5000;
+const HEALTHY_TYPES = ['order', 'ledger', 'subscription', 'report'];
 
 const say = (text: string) => void process.stdout.write(`${text}\n`);
 
-function readOptions(): { readonly minutes: number; readonly rate: number } {
+function readOptions(): {
+  readonly store: 'raft' | 'postgres';
+  readonly minutes: number;
+  readonly rate: number;
+} {
   try {
     const options = {
+      store: { type: 'string' },
       minutes: { type: 'string' },
       rate: { type: 'string' },
       help: { type: 'boolean' },
@@ -43,7 +54,12 @@ function readOptions(): { readonly minutes: number; readonly rate: number } {
     const { values } = parseArgs({ options });
     const [minutes, rate] = [Number(values.minutes ?? 20), Number(values.rate ?? 100)];
     if (!(minutes > 0 && rate > 0)) throw new Error('--minutes and --rate take numbers above 0');
-    if (!values.help) return { minutes, rate };
+    const { store = 'raft' } = values;
+    if (store !== 'raft' && store !== 'postgres')
+      throw new Error(`--store is "${store}"; it takes raft or postgres`);
+    if (store === 'postgres' && !hasPostgres)
+      throw new Error('--store postgres needs the PostgreSQL server; install it');
+    if (!values.help) return { store, minutes, rate };
     say(HELP);
     return process.exit(0);
   } catch (error) {
@@ -52,99 +68,70 @@ function readOptions(): { readonly minutes: number; readonly rate: number } {
   }
 }
 
-const { minutes, rate } = readOptions();
-const run = promisify(execFile);
-const actorum = (...args: string[]) => run(process.execPath, [BUNDLE, ...args]);
+const { store, minutes, rate } = readOptions();
 const shop = new Shop();
 process.env.SOAK_PAYMENTS = await shop.open();
-// A smaller heap is full sooner.
-process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=512`;
-let version = 1;
-let nodes = await ServedCluster.plan(IDS);
+process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=${HEAP_MB}`;
+const deployment = await Deployment.plan(store);
 /** What has happened since the last row of the table. */
 const notes: string[] = [];
-
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const endMs = Date.now() + PATIENCE_MS; !(await holds()); await setTimeout(200))
-    if (Date.now() > endMs) throw new Error(`it has not happened within ${PATIENCE_MS / 1000} s: ${what}`);
-}
-
-async function start(ids: readonly string[]): Promise<void> {
-  process.env.SOAK_VERSION = String(version);
-  for (const id of ids) nodes.run(id, '--actors', MACHINES, '--actors', HOSTILE);
-  await Promise.all(ids.map((id) => nodes.ready(id)));
-}
-
-async function kill(ids: readonly string[]): Promise<void> {
-  await Promise.all(ids.map((id) => nodes.stop(id, 'SIGKILL')));
-  await start(ids);
-}
-
-async function deploy(next: number): Promise<void> {
-  if (next > version) {
-    process.env.SOAK_VERSION = String(next);
-    await actorum(
-      'actors',
-      'check-upgrade',
-      MACHINES,
-      HOSTILE,
-      '--via',
-      nodes.url('n1'),
-      '--timeout-s',
-      '60',
-    );
-  }
-  version = next;
-  for (const id of IDS) {
-    const code = await nodes.stop(id);
-    if (code !== 0) throw new Error(`${id} has exited with ${code} after SIGTERM`);
-    await start([id]);
-  }
-}
-
-/** No file of the nodes can grow or change any more. Replicas have the same data, so their disks fill together. */
-async function fillDisks(): Promise<void> {
-  if (!(await run('prlimit', ['--version']).catch(() => null)))
-    return void notes.push('SKIPPED: there is no prlimit');
-  for (const id of IDS) await run('prlimit', ['--pid', String(nodes.pid(id)), '--fsize=0']);
-  // Without a leader, the last node may write nothing.
-  await until('a node stops at a full disk', () => IDS.some((id) => nodes.hasEnded(id)));
-  await setTimeout(2000);
-  await kill(IDS);
-}
+let longestRecoveryMs = 0;
 
 async function restore(): Promise<void> {
   await shop.freeze();
-  const old = nodes;
-  const file = join(old.directory, 'backup.jsonl');
-  await actorum('backup', old.url('n1'), file);
-  await Promise.all(IDS.map((id) => old.stop(id, 'SIGKILL')));
-  nodes = await ServedCluster.plan(IDS);
-  await start(IDS);
-  await actorum('restore', nodes.url('n1'), file).finally(() => old.end());
-  shop.use(nodes.urls);
+  await deployment.restore(LOST_MS);
+  shop.use(deployment.nodes.urls);
 }
 
-const FAULTS: readonly (readonly [name: string, inject: () => Promise<void>])[] = [
-  ['kill the leader', async () => kill([await leaderOf(nodes.urls)])],
-  ['deploy', () => deploy(version + 1)],
-  ['roll back', () => deploy(version - 1)],
-  // The orders that have taken a step under the later version wait for it.
-  ['deploy again', () => deploy(version + 1)],
-  ['full disks', fillDisks],
+async function exceedHeap(): Promise<void> {
+  await shop.requestReports();
+  await until(
+    'all reports are rendered',
+    async () => (await shop.count('report', { status: 'active' })) === 0,
+  );
+}
+
+const FAULTS: readonly Fault[] = [
+  ...deployment.faults,
+  ['exceed the heap', exceedHeap],
   ['restore', restore],
-  ['kill all', () => kill(IDS)],
 ];
+
+/** @throws Error if an actor without a bug is suspended */
+async function checkSuspensions(): Promise<void> {
+  for (const type of HEALTHY_TYPES) {
+    // A deploy can resume a suspended actor, so the logs count, too.
+    const logged = IDS.map((id) => deployment.logOf(id))
+      .join('')
+      .match(`${type} \\S+ .*; it is suspended`);
+    if (logged !== null) throw new Error(`a machine without a bug was suspended: ${logged[0]}`);
+    const count = await shop.count(type, { status: 'error' });
+    if (count > 0) throw new Error(`${count} actors of the type ${type} are suspended`);
+  }
+}
+
+/** @throws Error unless all open work runs again soon, and no healthy actor is suspended */
+async function checkRecovery(fault: string): Promise<void> {
+  const beganMs = Date.now();
+  const awaited = shop.expectWork();
+  while (awaited.size > 0 && Date.now() < beganMs + RECOVERY_MS) await setTimeout(200);
+  const stuck = [...awaited];
+  longestRecoveryMs = Math.max(longestRecoveryMs, Date.now() - beganMs);
+  await checkSuspensions();
+  if (stuck.length > 0)
+    throw new Error(
+      `${RECOVERY_MS / 1000} s after "${fault}", ${stuck.length} pieces of work have not run, such as ${stuck[0]}`,
+    );
+}
 
 /**
  * Lets an actor commit each offence, in random order, and waits until it is suspended.
- * @returns how many elections there were meanwhile
+ * @returns how many elections or lost leases there were meanwhile
  */
 async function offend(): Promise<number> {
-  const read = async (path: string, init?: RequestInit) => (await fetch(nodes.url('n1') + path, init)).text();
-  const readTerm = async () => Number(/^actorum_raft_term (\d+)/m.exec(await read('/metrics'))?.[1]);
-  await leaderOf(nodes.urls);
-  const term = await readTerm();
+  const read = async (path: string, init?: RequestInit) =>
+    (await fetch(deployment.nodes.url('n1') + path, init)).text();
+  const takeovers = await deployment.countTakeovers();
   const shuffled = HOSTILE_EVENTS.map((type) => ({ type, place: Math.random() })).sort(
     (a, b) => a.place - b.place,
   );
@@ -158,7 +145,7 @@ async function offend(): Promise<number> {
       return status === 'error';
     });
   }
-  return (await readTerm()) - term;
+  return (await deployment.countTakeovers()) - takeovers;
 }
 
 /** The largest of the nodes, in MB; 0 where it cannot be read. */
@@ -175,9 +162,9 @@ function largest(bytesOf: (id: string) => number): number {
 }
 
 function sample() {
-  const memory = largest((id) => measureMemory(nodes.pid(id), 'RssAnon'));
+  const memory = largest((id) => measureMemory(deployment.nodes.pid(id), 'RssAnon'));
   const disk = largest((id) => {
-    const directory = join(nodes.directory, id);
+    const directory = join(deployment.nodes.directory, id);
     const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
     return files.reduce((sum, file) => sum + 512 * statSync(join(directory, file)).blocks, 0);
   });
@@ -215,40 +202,42 @@ function startLoad(beganMs: number): () => void {
 
 /** @returns whether all checks hold */
 async function soak(): Promise<boolean> {
-  await start(IDS);
-  shop.use(nodes.urls);
+  await deployment.start();
+  shop.use(deployment.nodes.urls);
+  await shop.subscribe();
   const beganMs = Date.now();
   const halfMs = minutes * 30_000;
   const stopLoad = startLoad(beganMs);
   // Each fault comes at least once, however short the time is.
   do {
     for (const [name, inject] of FAULTS) {
-      await setTimeout(Math.min(15_000, halfMs / 30));
+      await setTimeout(Math.min(5000, halfMs / 30));
       notes.push(name);
       await inject();
+      await checkRecovery(name);
     }
-  } while (Date.now() + FAULTS.length * 25_000 < beganMs + halfMs && shop.violations.length === 0);
-  const elections = await offend();
+  } while (Date.now() + FAULTS.length * 30_000 < beganMs + halfMs && shop.violations.length === 0);
+  const takeovers = await offend();
+  await checkRecovery('the hostile actors');
   notes.push('no more faults');
   const quietMs = Date.now();
   while (Date.now() < beganMs + 2 * halfMs && shop.violations.length === 0) await setTimeout(1000);
   const endMs = Date.now();
   stopLoad();
-  const dead = IDS.filter((id) => nodes.hasEnded(id));
+  const dead = IDS.filter((id) => deployment.nodes.hasEnded(id));
   if (dead.length > 0) throw new Error(`${dead} has ended without a fault`);
 
   const { counts, violations } = shop;
   await until('all orders are shipped', () => counts.open === 0);
   await until('the ledger has all orders', async () => (await shop.ledger()).orders >= counts.shipped);
-  const stored = async () =>
-    JSON.parse((await actorum('actors', 'count', 'order', '--json', '--via', nodes.url('n1'))).stdout).count;
-  await until(
-    'all orders expire',
-    async () => violations.length > 0 || (await setTimeout(2000).then(stored)) === 0,
-  );
+  await until('all orders expire', async () => violations.length > 0 || (await shop.count('order')) === 0);
+  await checkRecovery('the quiet time');
   const ledger = await shop.ledger();
   const checks: [holds: boolean | null, text: string][] = [
-    [elections === 0, `${HOSTILE_EVENTS.length} offences of an actor have caused ${elections} elections`],
+    [
+      takeovers === 0,
+      `${HOSTILE_EVENTS.length} offences of an actor have caused ${takeovers} elections or lost leases`,
+    ],
     [
       ledger.events === counts.acknowledged,
       `${counts.acknowledged} events were acknowledged, and the ledger has ${ledger.events}`,
@@ -259,7 +248,7 @@ async function soak(): Promise<boolean> {
     ],
     [
       violations.length === 0,
-      `${violations.length} orders have lost an event, or were charged under two keys`,
+      `${violations.length} actors have lost an event, or were charged under two keys`,
     ],
   ];
   const thirdMs = (endMs - quietMs) / 3;
@@ -280,7 +269,9 @@ async function soak(): Promise<boolean> {
       `${field} levels off: ${why ?? figures}`,
     ]);
   }
-  say('');
+  say(
+    `\nNo healthy actor was suspended. Open work ran again within ${Math.ceil(longestRecoveryMs / 1000)} s of each fault.`,
+  );
   for (const [holds, text] of checks)
     say(`${holds === null ? 'SKIPPED' : holds ? 'ok     ' : 'FAILED '} ${text}`);
   return checks.every(([holds]) => holds !== false);
@@ -301,8 +292,8 @@ const holds = await Promise.race([soak(), overtime, interrupted]).catch(
 );
 if (!holds) {
   const logs = mkdtempSync(join(tmpdir(), 'actorum-soak-'));
-  for (const id of IDS) writeFileSync(join(logs, `${id}.log`), nodes.output(id));
+  for (const id of IDS) writeFileSync(join(logs, `${id}.log`), deployment.logOf(id));
   say([...shop.violations.slice(0, 20), `The logs of the nodes are in ${logs}`].join('\n'));
 }
-await nodes.end();
+await deployment.end();
 process.exit(holds ? 0 : 1);

@@ -10,18 +10,28 @@ const EVENTS = ['ADD', 'ADD', 'PAY', 'SHIP'] as const;
 /** Customers pause between their events, so that faults meet orders in every state. */
 const THINK_MS = 1000;
 const DEADLINE_MS = 5 * 60_000;
+const SUBSCRIPTIONS = Array.from({ length: 40 }, (_, number) => `s-${number}`);
+const REPORTS = 60;
 
 /** The world around the cluster: customers, and a payment service. It notes each violation that they see. */
 export class Shop {
   readonly violations: string[] = [];
   readonly counts = { begun: 0, open: 0, shipped: 0, acknowledged: 0, calls: 0 };
-  /** The key of the first call for each order. */
+  /** The key of the first call for each order, and for each period of a subscription. */
   readonly #keys = new Map<string, string>();
+  readonly #openOrders = new Set<string>();
+  /** The work that has not been seen running since `expectWork`. */
+  #awaited = new Set<string>();
+  #reports = 0;
   #client: Cluster | null = null;
   #requests = 0;
   #isFrozen = false;
 
   readonly #payments = createServer(async (request, response) => {
+    if (request.method === 'HEAD') {
+      this.#awaited.delete(`the callback of ${request.url?.slice(1)}`);
+      return void response.end();
+    }
     const call = (await json(request).catch(() => null)) as {
       id: string;
       key: string;
@@ -29,6 +39,8 @@ export class Shop {
     } | null;
     if (call === null) return;
     const { id, key, amount } = call;
+    const [actor, period] = id.split('/');
+    if (!this.#keys.has(id)) this.#awaited.delete(`the timer of ${actor}`);
     const first = this.#keys.get(id) ?? key;
     this.#keys.set(id, first);
     if (key !== first) this.violations.push(`${id} is charged under ${first} and under ${key}`);
@@ -36,7 +48,7 @@ export class Shop {
     const number = ++this.counts.calls;
     await setTimeout((number % 7) * 50);
     // It has charged all the same.
-    response.statusCode = this.#isFrozen || number % 10 === 0 ? 503 : 200;
+    response.statusCode = (this.#isFrozen && period === undefined) || number % 10 === 0 ? 503 : 200;
     response.end(key);
   });
 
@@ -47,7 +59,30 @@ export class Shop {
   }
 
   get charged(): number {
-    return this.#keys.size;
+    return [...this.#keys.keys()].filter((id) => id.startsWith('o-')).length;
+  }
+
+  /** Returns the work that is open now. Each item leaves the set when it is seen running, or its order is shipped. */
+  expectWork(): ReadonlySet<string> {
+    const periodic = SUBSCRIPTIONS.flatMap((id) => [`the callback of ${id}`, `the timer of ${id}`]);
+    this.#awaited = new Set([...periodic, ...this.#openOrders]);
+    return this.#awaited;
+  }
+
+  async subscribe(): Promise<void> {
+    await Promise.all(
+      SUBSCRIPTIONS.map((id) => this.#ask((client) => client.actor('subscription', id).create())),
+    );
+  }
+
+  /** Starts more reports at once than the heaps of the executors can hold. */
+  async requestReports(): Promise<void> {
+    const ids = Array.from({ length: REPORTS }, () => `r-${++this.#reports}`);
+    await Promise.all(ids.map((id) => this.#ask((client) => client.actor('report', id).create())));
+  }
+
+  async count(...selection: Parameters<Cluster['actors']>): Promise<number> {
+    return (await this.#ask((client) => client.actors(...selection).count())).count;
   }
 
   /** Lets the customers use this cluster, also after `freeze`. */
@@ -57,7 +92,7 @@ export class Shop {
     this.#isFrozen = false;
   }
 
-  /** Stops the customers between two requests, so that a backup has all their events. Payments stay open. */
+  /** Stops the customers between two requests, so that a backup has all their events. Their payments stay open. */
   async freeze(): Promise<void> {
     this.#isFrozen = true;
     while (this.#requests > 0) await setTimeout(20);
@@ -68,10 +103,13 @@ export class Shop {
     const id = `o-${++this.counts.begun}`;
     const actor = (client: Cluster) => client.actor<typeof order>('order', id);
     this.counts.open += 1;
+    this.#openOrders.add(id);
     try {
       for (const [number, type] of EVENTS.entries()) {
-        const { context } = await this.#ask((client) => actor(client).send({ type, number }));
+        const { context, status } = await this.#ask((client) => actor(client).send({ type, number }));
         this.counts.acknowledged += 1;
+        // An outage can outlast the retention, which erases the answer. The ledger still checks that order.
+        if (type === 'SHIP' && status === 'stopped') break;
         if (context.seen.join() !== [...EVENTS.keys()].slice(0, number + 1).join())
           throw new Error(`it has the events ${context.seen} after the event ${number}`);
         if (type !== 'SHIP') await setTimeout(THINK_MS);
@@ -83,6 +121,8 @@ export class Shop {
       this.violations.push(`${id}: ${(error as Error).message}`);
     }
     this.counts.open -= 1;
+    this.#openOrders.delete(id);
+    this.#awaited.delete(id);
   }
 
   /** What the cluster has counted. */

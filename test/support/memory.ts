@@ -6,7 +6,11 @@ import { readFileSync } from 'node:fs';
  */
 export function measureMemory(pid: number | string | undefined, field: 'RssAnon' | 'VmRSS'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
   const own = 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(status)?.[1] ?? 0);
-  return children.reduce((sum, child) => sum + measureMemory(child, field), own);
+  return listChildren(pid).reduce((sum, child) => sum + measureMemory(child, field), own);
+}
+
+/** Returns the ids of a process's children, on Linux. */
+export function listChildren(pid: number | string | undefined): readonly number[] {
+  return (readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []).map(Number);
 }
