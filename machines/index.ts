@@ -15,6 +15,7 @@ import { kafkaLogMachine } from './handlers/kafka-log.machine.ts';
 import { readCommittedMachine } from './handlers/read-committed.machine.ts';
 import { transactionMachine } from './handlers/transaction.machine.ts';
 import { uniqueIdsMachine } from './handlers/unique-ids.machine.ts';
+import { leaseMachine } from './keys/lease.machine.ts';
 import { maelstromIoMachine } from './maelstrom/maelstrom-io.machine.ts';
 import { raftMachine } from './raft/raft.machine.ts';
 import { linearRegisterMachine } from './register/linear.machine.ts';
@@ -140,6 +141,16 @@ export const catalogue = [
     sources: [
       'Herlihy and Wing 1990, Linearizability: the register that the log makes atomic',
       "Maelstrom's workload lin-kv: read, write and cas, with errors 20 and 22",
+    ],
+  },
+  {
+    name: 'lease',
+    machine: leaseMachine,
+    title: 'Lease',
+    purpose: 'Deletes its keys when a client stops renewing it, and never earlier.',
+    sources: [
+      'Gray and Cheriton 1989, Leases: a right that ends after a time, without synchronized clocks',
+      'Burrows 2006, The Chubby lock service, section 2.9: a new leader extends all leases',
     ],
   },
   {
@@ -346,6 +357,7 @@ export {
   gossipMachine,
   gSetMachine,
   kafkaLogMachine,
+  leaseMachine,
   linearRegisterMachine,
   lwwRegisterMachine,
   maelstromIoMachine,

@@ -1,6 +1,8 @@
 import type { StoreOperation, StoreOutcome } from './conflict-store/operations.ts';
 import { type ActorRequest, type ActorStatus, isRequestType, REQUESTS } from './durable/requests.ts';
 import type { Json, JsonText } from './json.ts';
+import type { RefusalReason, Transaction } from './keys/transactions.ts';
+import type { Encoding } from './keys/values.ts';
 import type { Membership } from './raft/types.ts';
 
 export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
@@ -49,7 +51,15 @@ type Change = {
   readonly once?: EncodedIdempotencyKey;
 };
 /** Sets the value of a key. */
-export type WriteOperation = Change & { readonly type: 'write'; readonly key: Json; readonly value: Json };
+export type WriteOperation = Change & {
+  readonly type: 'write';
+  readonly key: Json;
+  readonly value: Json;
+  /** For a value that was written as bytes: how the string `value` holds them. */
+  readonly encoding?: Encoding | null;
+  /** The id of a lease whose end deletes the key. */
+  readonly lease?: string | null;
+};
 /** Deletes a key. Succeeds, too, if there is none. */
 export type DeleteOperation = Change & { readonly type: 'delete'; readonly key: Json };
 /** Compare-and-set: changes the value from `from` to `to`, or fails. */
@@ -64,6 +74,27 @@ export type CasOperation = {
 
 /** The operations of a linearizable register. */
 export type Operation = ReadOperation | WriteOperation | CasOperation | DeleteOperation;
+
+/** Changes a lease. `id` is a 64-bit integer in decimal. */
+export type LeaseOperation = Pick<Change, 'once'> & { readonly type: 'lease'; readonly id: string } & (
+    | { readonly action: 'grant'; readonly ttlMs: number }
+    | { readonly action: 'renew' | 'revoke' }
+    /** The leader of `term` has seen a whole TTL pass since the renewal at the index `renewed`. */
+    | { readonly action: 'expire'; readonly renewed: number; readonly term: number }
+  );
+/** Asks the leader how long a lease still lasts. */
+export type ReadLeaseOperation = { readonly type: 'read_lease'; readonly id: string };
+/** Drops the history of keys before a revision, or all of it. */
+export type CompactOperation = { readonly type: 'compact'; readonly revision: number | 'all' };
+
+/** The operations on keys and leases. */
+export type KeyOperation =
+  | Operation
+  | (Transaction & Pick<Change, 'once'>)
+  | LeaseOperation
+  | ReadLeaseOperation
+  | CompactOperation;
+
 /** An event, as JSON. */
 export type JsonEvent = { readonly type: string; readonly [name: string]: Json };
 
@@ -135,7 +166,7 @@ export type RecoveryOperation =
 
 /** The operations that go through the log. */
 export type LoggedOperation =
-  | Exclude<Operation, ReadOperation>
+  | Exclude<KeyOperation, ReadOperation | ReadLeaseOperation>
   | CallOperation
   | ForgetOperation
   | RestoreOperation;
@@ -184,7 +215,12 @@ export type AtMostOnceOperation = ChangeMembersOperation | TransferLeadershipOpe
 export type AdminOperation = MembersOperation | AtMostOnceOperation;
 
 /** Reads, which do not go through the log. */
-export type UnloggedOperation = ReadOperation | ReadActorOperation | StepLogOperation | MembersOperation;
+export type UnloggedOperation =
+  | ReadOperation
+  | ReadLeaseOperation
+  | ReadActorOperation
+  | StepLogOperation
+  | MembersOperation;
 
 /** All operations. The workload decides which of them a node accepts. */
 export type ClientOperation =
@@ -206,6 +242,9 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
   'write',
   'cas',
   'delete',
+  'txn',
+  'lease',
+  'compact',
   'call',
   'forget',
   'restore',
@@ -214,10 +253,15 @@ const LOGGED: ReadonlySet<string> = new Set<LoggedOperation['type']>([
 const LEADERS: ReadonlySet<string> = new Set([
   ...LOGGED,
   ...Object.keys(REQUESTS),
-  ...(['read', 'look', 'step_log', 'members', 'change_members', 'transfer_leadership'] satisfies (
-    | UnloggedOperation
-    | AdminOperation
-  )['type'][]),
+  ...([
+    'read',
+    'read_lease',
+    'look',
+    'step_log',
+    'members',
+    'change_members',
+    'transfer_leadership',
+  ] satisfies (UnloggedOperation | AdminOperation)['type'][]),
 ]);
 
 /** Whether this operation goes through the log. */
@@ -276,6 +320,12 @@ export type Outcome =
   | { readonly type: 'write_ok' }
   | { readonly type: 'cas_ok' }
   | { readonly type: 'delete_ok' }
+  /** `result` is the JSON of a `TransactionResult`. */
+  | { readonly type: 'txn_ok'; readonly result: string }
+  /** `ttlMs` is 0 if the lease has ended. `revision` is that of the latest change to a key. */
+  | { readonly type: 'lease_ok'; readonly id: string; readonly ttlMs: number; readonly revision: number }
+  | { readonly type: 'read_lease_ok'; readonly ttlMs: number; readonly remainingMs: number }
+  | { readonly type: 'compact_ok' }
   | { readonly type: 'forget_ok' }
   | { readonly type: 'restore_ok' }
   | { readonly type: 'call_ok'; readonly body: JsonEvent }
@@ -318,6 +368,8 @@ export type Outcome =
       readonly type: 'error';
       readonly code: number;
       readonly text: string;
+      /** For the errors that etcd's clients tell apart. */
+      readonly reason?: RefusalReason;
       /** The actor gets requests faster than it takes them. */
       readonly isBusy?: true;
       /** The state of an actor that did not take an event, and what it takes. */

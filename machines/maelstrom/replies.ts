@@ -105,6 +105,10 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'look_ok':
       return { type: outcome.type, ...JSON.parse(withoutTypes(outcome.view ?? '{}')), takes: outcome.takes };
     case 'delete_ok':
+    case 'txn_ok':
+    case 'lease_ok':
+    case 'read_lease_ok':
+    case 'compact_ok':
     case 'forget_ok':
     case 'restore_ok':
       return { type: outcome.type };

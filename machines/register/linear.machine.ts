@@ -1,17 +1,26 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { excerpt, type Json, sameJson } from '../json.ts';
+import { ABSENT, type Encoding, overwrite, viewOf } from '../keys/values.ts';
 import { ERROR, type Operation, type Outcome } from '../operations.ts';
 
 /**
  * One key of the linearizable store. The log decides the order of the operations. The register decides what each of
- * them returns and changes. Between operations, a register is only its value.
+ * them returns and changes. Between operations, a register is only its stored data.
  */
 export type RegisterContext = {
   /** The value in state `present`; null in state `absent`. */
   readonly value: Json;
+  /** For a value that was written as bytes: how the string `value` holds them. */
+  readonly encoding: Encoding | null;
   /** The index of the latest write in the log; 0 in state `absent`. */
   readonly written: number;
+  /** The index of the write that created the key; 0 in state `absent`. */
+  readonly created: number;
+  /** The number of writes since then. */
+  readonly version: number;
+  /** The id of the lease whose end deletes the key. */
+  readonly lease: string | null;
   /** The index of the operation that is applied now. */
   readonly index: number;
 };
@@ -30,14 +39,16 @@ function answer(outcome: Outcome): readonly RegisterEffect[] {
 export const linearRegisterMachine = setup({
   types: { context: {} as RegisterContext, events: {} as RegisterEvent, emitted: {} as RegisterEffect },
   actions: {
-    storeValue: update('write', ({ index }, { value }) => ({ value, written: index })),
-    storeTo: update('cas', ({ index }, { to }) => ({ value: to, written: index })),
+    storeValue: update('write', (context, write) => overwrite(context, write, context.index)),
+    storeTo: update('cas', (context, { to }) => overwrite(context, { value: to }, context.index)),
     answerAbsent: effects(() => answer({ type: 'read_ok', value: null })),
-    answerRead: effects(({ value, written }) => answer({ type: 'read_ok', value, written })),
+    answerRead: effects((context) =>
+      answer({ type: 'read_ok', value: viewOf(context), written: context.written }),
+    ),
     answerWritten: effects(() => answer({ type: 'write_ok' })),
     answerSwapped: effects(() => answer({ type: 'cas_ok' })),
     answerDeleted: effects(() => answer({ type: 'delete_ok' })),
-    clearValue: update(() => ({ value: null, written: 0 })),
+    clearValue: update(() => ABSENT),
     answerChanged: effects('write', 'delete', ({ written }, { ifIndex }) => {
       const has = written === 0 ? 'it does not exist' : `it was last written at index ${written}`;
       const wanted =
@@ -47,11 +58,11 @@ export const linearRegisterMachine = setup({
     answerMissing: effects(() =>
       answer({ type: 'error', code: ERROR.keyDoesNotExist, text: 'the key does not exist' }),
     ),
-    answerDifferent: effects('cas', ({ value }, { from }) =>
+    answerDifferent: effects('cas', (context, { from }) =>
       answer({
         type: 'error',
         code: ERROR.preconditionFailed,
-        text: `expected ${excerpt(from, 60)}, but the value is ${excerpt(value, 60)}`,
+        text: `expected ${excerpt(from, 60)}, but the value is ${excerpt(viewOf(context), 60)}`,
       }),
     ),
   },
@@ -65,12 +76,12 @@ export const linearRegisterMachine = setup({
     /** The request creates the key if it does not exist. */
     createsIfMissing: guard('cas', (_context, { createIfNotExists }) => createIfNotExists),
     /** The value is the one that the request expects. */
-    holdsFrom: guard('cas', ({ value }, { from }) => sameJson(value, from)),
+    holdsFrom: guard('cas', (context, { from }) => sameJson(viewOf(context), from)),
   },
 }).createMachine({
   id: 'linear-register',
   description: 'One key: absent until something is written to it, then present with the latest value.',
-  context: { value: null, written: 0, index: 1 },
+  context: { ...ABSENT, index: 1 },
   initial: 'absent',
   states: {
     absent: {

@@ -125,7 +125,9 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
         id,
         action: 'load',
         part: parts,
-        records: records.map((one) => JSON.parse(one)).filter((one) => !(given.withoutKeys && 'key' in one)),
+        records: records
+          .map((one) => JSON.parse(one))
+          .filter((one) => !(given.withoutKeys && ('key' in one || 'lease' in one))),
       });
       parts += 1;
     };

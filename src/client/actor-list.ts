@@ -99,7 +99,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
       type: 'count',
       key,
       path: path + textOf({ ...this.#filter, count: 'true' }),
-      isPage: true,
+      isAlone: true,
     };
     const { body } = await read(this.#connection, request, this.#options);
     const { count, groups } = body as unknown as ActorCount<M>;
@@ -165,7 +165,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
         key,
         method: 'POST',
         path: path + query,
-        isPage: true,
+        isAlone: true,
         ...content,
       } as const;
       const reply = await perform(this.#connection, request, { ...this.#options, ...call });

@@ -334,7 +334,7 @@ function changesOf<M extends AnyStateMachine>(
   const sent: Observable<unknown> =
     demand === AT_ONCE
       ? followActor(connection, { ...actor, ...cursor })
-      : follow(connection, request, cursor.since, demand).pipe(map(({ data }) => JSON.parse(data)));
+      : follow(connection, request, cursor.since, demand).pipe(map(({ data }) => JSON.parse(data.join())));
   return sent.pipe(
     map((snapshot) => new ActorSnapshot<M>(snapshot as never)),
     tap(({ index }) => connection.saw(index)),

@@ -1,4 +1,4 @@
-import { defer, takeUntil } from 'rxjs';
+import { defer, filter, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
 import type { IdOf, MachineOf, Machines } from '../protocol/machine-types.ts';
 import { aborts } from './abort.ts';
@@ -6,7 +6,10 @@ import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
+import { KeyWatch, type KeyWatchOptions, type Synced, type WatchEntry } from './key-watch.ts';
+import { Lease, type LeaseOptions } from './lease.ts';
 import { List } from './list.ts';
+import { acquire, type Lock, type LockOptions } from './lock.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
@@ -17,9 +20,10 @@ import {
 } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
-import { changesOf, entriesOf, getEntry, pathOf, toEntry } from './reads.ts';
-import { inBrief, RequestFailed } from './request-failed.ts';
+import { entriesOf, getEntry, pathOf, textOf, toEntry } from './reads.ts';
+import { RequestFailed } from './request-failed.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
+import { encodeValue, type Transaction, type TransactionResult, transact } from './transaction.ts';
 import { Watch } from './watch.ts';
 
 export type WriteOptions = ChangeOptions & {
@@ -38,10 +42,12 @@ export type WriteOptions = ChangeOptions & {
 export type PutOptions = WriteOptions & {
   /** Writes only if the key does not exist. Otherwise the operation fails with status 412. */
   readonly ifAbsent?: boolean | undefined;
+  /** The `id` of a lease whose end deletes the key. The operation fails with status 404 if it has ended. */
+  readonly lease?: string | undefined;
 };
 
 const WRITE_OPTIONS = ['ifUnchanged', 'context', ...CHANGE_OPTIONS];
-const PUT_OPTIONS = ['ifAbsent', ...WRITE_OPTIONS];
+const PUT_OPTIONS = ['ifAbsent', 'lease', ...WRITE_OPTIONS];
 const LIST_OPTIONS = ['prefix', ...PAGE_OPTIONS];
 
 /** A cluster, as applications see it. Created by `connect`. */
@@ -87,7 +93,10 @@ export class Cluster<A extends Machines = Machines> {
     const body = encodeValue(key, value);
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
-    const request = { type: 'put', key, method: 'PUT', path: pathOf(key), headers, body } as const;
+    const { lease } = options;
+    const isAlone = lease !== undefined;
+    const path = isAlone ? pathOf(key) + textOf({ lease }) : pathOf(key);
+    const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
     return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
   }
 
@@ -107,6 +116,62 @@ export class Cluster<A extends Machines = Machines> {
       );
     }
     return { key, value: undefined, ...readStamp(reply) };
+  }
+
+  /** Deletes all keys that begin with `prefix`, which must not be empty, at one index. Returns how many there were. */
+  async deletePrefix(
+    prefix: string,
+    options: ChangeOptions = {},
+  ): Promise<{ readonly deleted: number; readonly index: number }> {
+    checkOptionNames('deletePrefix', options, CHANGE_OPTIONS);
+    const path = `/kv${textOf({ prefix })}`;
+    const request = { type: 'deletePrefix', key: prefix, method: 'DELETE', path, isAlone: true } as const;
+    return (await perform(this.#connection, request, options)).body as { deleted: number; index: number };
+  }
+
+  /**
+   * Compares keys, and then reads, writes and deletes atomically. It is applied once, even if it had to be sent several
+   * times. A comparison that does not hold is no error: `succeeded` is false.
+   *
+   * @example
+   * const { succeeded } = await cluster.transaction({
+   *   compare: [{ key: job.key, index: job.index }],
+   *   success: [{ type: 'delete', key: job.key }, { type: 'put', key: 'taken/1', value: job.value }],
+   * });
+   * @param options `consistency` applies if neither branch writes
+   * @throws RequestFailed with status 404 if a put names a lease that has ended, and 409 if the result is too large
+   */
+  async transaction<T = unknown>(
+    transaction: Transaction,
+    options: ChangeOptions & ReadOptions = {},
+  ): Promise<TransactionResult<T>> {
+    checkOptionNames('transaction', options, ['consistency', ...CHANGE_OPTIONS]);
+    return await transact(this.#connection, transaction, options);
+  }
+
+  /**
+   * Grants a lease, and keeps it alive. Its keys are deleted when it is revoked, or a TTL after this program has gone.
+   *
+   * @example
+   * const lease = await cluster.lease({ ttlMs: 10_000 });
+   * await cluster.put('services/api-1', { port: 8080 }, { lease: lease.id });
+   */
+  async lease(options: LeaseOptions = {}): Promise<Lease> {
+    checkOptionNames('lease', options, ['ttlMs', 'keepAlive', ...CHANGE_OPTIONS]);
+    return await Lease.grant(this.#connection, options);
+  }
+
+  /**
+   * Waits for a lock. Clients get it in the order in which they have asked. It uses the keys below `name/`.
+   *
+   * @example
+   * const lock = await cluster.lock('locks/report');
+   * await writeReport({ fencingToken: lock.token, signal: lock.signal }).finally(() => lock.release());
+   * @throws RequestFailed if `signal` ends the wait, or the cluster is out of reach
+   */
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    checkOptionNames('lock', options, ['ttlMs', 'signal']);
+    return await acquire(this.#connection, name, options);
   }
 
   /**
@@ -182,7 +247,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Lists entries by the UTF-8 bytes of their keys.
+   * Lists entries by the UTF-8 bytes of their keys. On the Raft store all pages show the same moment. A loop that is so
+   * slow that the cluster's history no longer has that moment fails with status 410.
    *
    * @example
    * const users = await cluster.list<User>({ prefix: 'users/' }); // an array
@@ -201,19 +267,32 @@ export class Cluster<A extends Machines = Machines> {
    * Follows a key, or all keys with a prefix: first the present state, then every change in order. After a lost
    * connection it continues at any node without a gap. A deleted key has the value `undefined`.
    *
-   * The result is an RxJS observable and an async iterable. It fails with status 410 if the connection was lost for so long
-   * that no node has all changes since then. A new watch begins with the present state again, and RxJS's
-   * `retry({ delay: 1000 })` starts one.
+   * The result is an RxJS observable and an async iterable. If the cluster no longer has the missed changes, the watch
+   * lists again, and shows the keys that have changed or gone. With `since` it fails with status 410 instead.
+   * With `markSynced`, `{ synced: true }` follows the initial values, and each later list.
    *
    * @example
    * cluster.watch<number>('visits').subscribe(({ value }) => console.log(value));
    * for await (const { key, value } of cluster.watch({ prefix: 'users/' })) …
    */
-  watch<T = unknown>(target: Target, options: WatchOptions = {}): Watch<Entry<T | undefined>> {
-    checkOptionNames('watch', options, WATCH_OPTIONS);
+  watch<T = unknown>(
+    target: Target,
+    options: KeyWatchOptions & { readonly markSynced: true },
+  ): Watch<WatchEntry<T> | Synced>;
+  watch<T = unknown>(target: Target, options?: KeyWatchOptions): Watch<WatchEntry<T>>;
+  watch<T>(
+    target: Target,
+    options: KeyWatchOptions & { readonly markSynced?: true } = {},
+  ): Watch<WatchEntry<T> | Synced> {
+    checkOptionNames('watch', options, [...WATCH_OPTIONS, 'markSynced']);
     const connection = this.#connection;
+    const { since, markSynced = false } = options;
     return new Watch((demand) =>
-      defer(() => changesOf<T>(connection, target, options.since, demand)).pipe(
+      defer(() => {
+        const watch = new KeyWatch<T>(connection, target, demand);
+        return since === undefined ? watch.mirror() : watch.resume(since);
+      }).pipe(
+        filter((event) => markSynced || 'key' in event),
         takeUntil(aborts(options.signal, connection.closed)),
       ),
     );
@@ -268,22 +347,6 @@ export class Cluster<A extends Machines = Machines> {
   close(): void {
     this.#connection.close();
   }
-}
-
-/** A value as JSON. @throws TypeError if JSON would lose a part of it */
-function encodeValue(key: string, value: unknown): string {
-  const refuse = (verb: string, what: unknown) =>
-    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON does not have`);
-  const body = JSON.stringify(value) as string | undefined;
-  if (body === undefined) throw refuse('is', value);
-  // JSON.stringify writes maps and sets as {}, and NaN and Infinity as null. Only then is the slower check needed.
-  if (!/\{\}|null/.test(body)) return body;
-  return JSON.stringify(value, (_name, part: unknown) => {
-    const verb = Object.is(part, value) ? 'is' : 'contains';
-    if (part instanceof Map || part instanceof Set) throw refuse(verb, `a ${part.constructor.name}`);
-    if (typeof part === 'number' && !Number.isFinite(part)) throw refuse(verb, part);
-    return part;
-  });
 }
 
 /** The condition and the context of a change, as headers. */

@@ -18,7 +18,10 @@ export type {
 } from './actor-list.ts';
 export type { Cluster, PutOptions, WriteOptions } from './cluster.ts';
 export { connect } from './connect.ts';
+export type { KeyWatchOptions, Synced, WatchEntry } from './key-watch.ts';
+export type { Lease, LeaseOptions } from './lease.ts';
 export type { List } from './list.ts';
+export type { Lock, LockOptions } from './lock.ts';
 export type { ConnectOptions, Consistency } from './options.ts';
 export type { CallOptions, ChangeOptions } from './perform.ts';
 export type { Entry, ListOptions, ReadOptions, WatchOptions } from './reads.ts';
@@ -33,4 +36,11 @@ export type {
   PendingTimer,
   UndeliveredEvent,
 } from './snapshots.ts';
+export type {
+  Comparison,
+  StoredEntry,
+  Transaction,
+  TransactionResult,
+  TransactionStep,
+} from './transaction.ts';
 export type { Watch } from './watch.ts';

@@ -124,7 +124,7 @@ export async function perform(
       attempts += 1;
       const seen = connection.index;
       // A repetition goes alone, in case that another call of its batch was the slow one.
-      const mayShare = attempts === 1 && options.batch && !request.isPage;
+      const mayShare = attempts === 1 && options.batch && !request.isAlone;
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
       const answer = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
         batches.exchange(node, request, mayShare, done),

@@ -6,8 +6,12 @@ export const nowMs = (): number => performance.now();
 /** 32 random bits. */
 export const randomBits = (): number => crypto.getRandomValues(new Uint32Array(1))[0] as number;
 
-/** Calls a function after so many milliseconds. Returns a function that cancels the call. */
-export function after(ms: number, run: () => void): () => void {
+/**
+ * Calls a function after so many milliseconds. Returns a function that cancels the call.
+ * With `isWeak`, the timer does not keep a process of Node running.
+ */
+export function after(ms: number, run: () => void, options?: { readonly isWeak: boolean }): () => void {
   const timer = setTimeout(run, ms);
+  if (options?.isWeak) (timer as { unref?(): void }).unref?.();
   return () => clearTimeout(timer);
 }

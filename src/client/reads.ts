@@ -1,13 +1,9 @@
-import { concat, defer, filter, firstValueFrom, map, type Observable } from 'rxjs';
-import { abortable } from './abort.ts';
 import { INDEX, type Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
-import { follow } from './stream.ts';
-import type { Demand } from './watch.ts';
 
 /** A key with its value. */
 export type Entry<T> = {
@@ -52,7 +48,7 @@ export type Target = string | { readonly prefix: string };
 /** Reads a path from the log index that the consistency demands. */
 export function read(
   connection: Connection,
-  request: Pick<Request, 'type' | 'key' | 'path' | 'isPage'>,
+  request: Pick<Request, 'type' | 'key' | 'path' | 'isAlone'>,
   options: ReadOptions,
 ): Promise<Reply> {
   const { consistency = connection.options.consistency } = options;
@@ -91,7 +87,7 @@ export function toEntry<T>(
 
 type Page<Item> = {
   readonly items: readonly Item[];
-  readonly next: string | null;
+  readonly next: string | number | null;
   readonly index: number;
   /** A history has lost steps before these. */
   readonly truncated?: boolean;
@@ -103,76 +99,44 @@ const LONGEST_PAGE = 1000;
 /**
  * The pages of a list. Each page is at least as new as the one before.
  * @param query the conditions for the items
+ * @param continueFrom returns further parameters for the page after this one
  */
 export async function* pagesOf<Item>(
   connection: Connection,
   request: Pick<Request, 'type' | 'key' | 'path'>,
   query: Query,
   options: PageOptions,
+  continueFrom: (page: Page<Item>) => Query = () => ({}),
 ): AsyncGenerator<Page<Item>, void> {
   const { limit = Number.POSITIVE_INFINITY } = options;
   let { after, consistency } = options;
   let left = limit;
+  let further: Query = {};
   while (left > 0) {
     const size = left === Number.POSITIVE_INFINITY ? undefined : String(Math.min(left, LONGEST_PAGE));
-    const path = request.path + textOf({ ...query, after, limit: size });
-    const { body } = await read(connection, { ...request, path, isPage: true }, { ...options, consistency });
+    const path = request.path + textOf({ ...query, ...further, after, limit: size });
+    const { body } = await read(connection, { ...request, path, isAlone: true }, { ...options, consistency });
     const page = body as unknown as Page<Item>;
     yield page;
     if (page.next === null) return;
     left -= page.items.length;
-    after = page.next;
+    after = String(page.next);
+    further = continueFrom(page);
     // This client has seen the first page, so the session's guarantee is enough for the others.
     if (connection.mode === null) consistency = 'session';
   }
 }
 
-/** The entries whose keys have a prefix, page by page. */
+/** The entries whose keys have a prefix, page by page. All pages are of the index `at`, or of that of the first. */
 export function entriesOf<T>(
   connection: Connection,
   { prefix = '', ...options }: ListOptions,
+  at?: number,
 ): AsyncGenerator<Page<Entry<T>>, void> {
-  return pagesOf(connection, { type: 'list', key: prefix, path: '/kv' }, { prefix }, options);
-}
-
-/** The present state of the target, and then its changes. */
-export function changesOf<T>(
-  connection: Connection,
-  target: Target,
-  since: number | undefined,
-  demand: Demand,
-): Observable<Entry<T | undefined>> {
-  const isKey = typeof target === 'string';
-  /** Listed entries that are newer than the beginning of the stream, which contains them again. */
-  const listed = new Map<string, number>();
-  let after = since;
-  async function* present(signal: AbortSignal): AsyncGenerator<Entry<T | undefined>, void> {
-    if (isKey) {
-      const { entry, index } = await getEntry<T>(connection, target, { signal, consistency: 'linearizable' });
-      after = index;
-      yield entry;
-      return;
-    }
-    for await (const page of entriesOf<T>(connection, { ...target, signal, consistency: 'linearizable' })) {
-      after ??= page.index;
-      for (const entry of page.items) {
-        if (entry.index > after) listed.set(entry.key, entry.index);
-        yield entry;
-      }
-      await firstValueFrom(demand);
-    }
-  }
-  const [key, path] = isKey ? [target, pathOf(target)] : [target.prefix, `/kv${textOf(target)}`];
-  const request = { type: 'watch', key, method: 'GET', path } as const;
-  const changes = defer(() => follow(connection, request, after ?? 0, demand)).pipe(
-    map(({ index, data }) => {
-      const change = JSON.parse(data) as { readonly key?: string; readonly value?: T };
-      connection.saw(index);
-      return { key: change.key ?? key, value: change.value, index };
-    }),
-    filter((entry) => entry.index > (listed.get(entry.key) ?? 0)),
+  const request = { type: 'list', key: prefix, path: '/kv' };
+  return pagesOf(connection, request, { prefix, at: at?.toString() }, options, ({ index }) =>
+    connection.mode === null ? { at: String(index) } : {},
   );
-  return since === undefined ? concat(abortable(present), changes) : changes;
 }
 
 export function pathOf(key: string): string {
@@ -182,7 +146,7 @@ export function pathOf(key: string): string {
 /** A name as a part of a path. @param what what the error calls the name */
 export function partOf(what: string, name: string): string {
   // Browsers and Node remove these two from any path, also when they are encoded.
-  if (name === '' || name === '.' || name === '..') {
+  if (name === '' || name === '.' || name === '..' || /\p{Surrogate}/u.test(name)) {
     throw new RangeError(`the ${what} ${inBrief(name)} cannot be part of a URL: choose another one`);
   }
   return encodeURIComponent(name);
@@ -193,7 +157,14 @@ type Query = { readonly [name: string]: string | undefined };
 /** The query of a URL, with the question mark. */
 export function textOf(query: Query): string {
   const given = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],
+    value === undefined ? [] : [`${name}=${encodeParameter(value)}`],
   );
   return given.length === 0 ? '' : `?${given.join('&')}`;
+}
+
+/** In a key that is not UTF-8, the lone surrogates U+DC80 to U+DCFF stand for the bytes 0x80 to 0xFF. */
+function encodeParameter(text: string): string {
+  return text.replace(/([\udc80-\udcff])|[^\udc80-\udcff]+/gu, (part, byte) =>
+    byte === undefined ? encodeURIComponent(part) : `%${part.charCodeAt(0).toString(16).slice(2)}`,
+  );
 }

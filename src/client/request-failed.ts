@@ -41,7 +41,8 @@ export class RequestFailed extends Error {
     const { type, key, applied, node, attempts } = details;
     const where = node === undefined ? '' : ` at ${node}`;
     const tries = attempts === 1 ? '1 attempt' : `${attempts} attempts`;
-    const isWrite = ['put', 'delete'].includes(type) || isRequestType(type);
+    const isWrite =
+      ['put', 'delete', 'deletePrefix', 'transaction', 'revoke'].includes(type) || isRequestType(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
     super(
       `${type} ${inBrief(key)} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`,

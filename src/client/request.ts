@@ -9,6 +9,6 @@ export type Request = {
   /** With names in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** It concerns a list or a history, and a batch cannot carry it. */
-  readonly isPage?: boolean;
+  /** A batch cannot carry it, because it has a query or is not for one key or actor. */
+  readonly isAlone?: boolean;
 };

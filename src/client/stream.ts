@@ -19,8 +19,8 @@ import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { Demand } from './watch.ts';
 
-/** A server-sent event. */
-export type StreamEvent = { readonly index: number; readonly data: string };
+/** The server-sent events of one index. A transaction has several, and only its last one has an id. */
+export type StreamEvent = { readonly index: number; readonly data: readonly string[] };
 
 /** Nodes send something every 15 seconds. After a longer silence the connection is broken. */
 const SILENCE_MS = 45_000;
@@ -43,29 +43,38 @@ export function follow(
   return defer(() => {
     // Streams are long. So each chooses its own node, and they spread over the cluster.
     const nodes = new Nodes(connection.urls);
-    /** Nodes that no longer have the events after `cursor`. */
-    const without = new Set<string>();
+    /** How often a node has said that it no longer has the events after `cursor`. */
+    let misses = 0;
+    /** The nodes that were asked since the first of those answers. */
+    const asked = new Set<string>();
     let cursor = String(after);
     let attempts = 0;
     const attempt = (node: ClusterNode) => {
       const [startedAtMs, before] = [nowMs(), cursor];
       attempts += 1;
+      const texts: string[] = [];
       const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': cursor };
       return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
         mergeMap(({ id, data }) => {
+          if (data !== undefined) texts.push(data);
+          if (id === undefined) return [];
           // Events without data show how far the stream is. Libraries for server-sent events hide them.
-          if (id !== undefined) cursor = id;
-          return data === undefined ? [] : [{ index: Number.parseInt(cursor, 10), data }];
+          cursor = id;
+          return texts.length === 0 ? [] : [{ index: Number.parseInt(cursor, 10), data: texts.splice(0) }];
         }),
         catchError((error) => {
           const { reason, status, isTransient } = failureOf(request, error);
           if (Number(cursor) > Number(before)) {
             nodes.answered(node);
-            without.clear();
+            misses = 0;
+            asked.clear();
           }
           const isGone = status === 410 && !isTransient;
-          if (isGone) without.add(node.url);
-          if (isGone ? without.size === connection.urls.length : !isTransient) {
+          if (isGone) misses += 1;
+          if (misses > 0) asked.add(node.url);
+          // Each node gets its chance, but the stream does not wait for one that is down.
+          const isLost = Math.min(misses, asked.size) >= new Set(connection.urls).size;
+          if (isGone ? isLost : !isTransient) {
             throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
           }
           nodes.failed(node, startedAtMs);

@@ -20,3 +20,8 @@ export function randomId(): string {
   }
   return name;
 }
+
+/** A random positive 64-bit integer, in decimal. */
+export function randomLeaseId(): string {
+  return String((randomBytes(8).readBigUInt64LE() >> 2n) | (1n << 62n));
+}

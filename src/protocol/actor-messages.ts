@@ -21,6 +21,8 @@ export function actorProtocol(wallMs: () => number): Protocol {
         v.object({ type: v.literal('send'), ...actor, event: v.string('an event as text'), once: ONCE }),
       ],
       ['create', v.object({ type: v.literal('create'), ...actor, once: ONCE })],
+      // It shows that a node serves, also if it has no machines.
+      ['read', v.object({ type: v.literal('read'), key: INDEX })],
       ['look', v.object({ type: v.literal('look'), ...actor })],
       [
         'step_log',

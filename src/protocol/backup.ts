@@ -1,14 +1,25 @@
 import type { OutboxMessage } from '../../machines/durable/changes.ts';
 import type { EncodedRow, EncodedStep } from '../../machines/durable/encoding.ts';
 import type { Json } from '../../machines/json.ts';
+import type { Encoding } from '../../machines/keys/values.ts';
 
 /**
  * A line of a backup. It names no item of a store, so the layout of the state can change without it. Indexes, such as
  * those of timers, are derived from these records.
  */
 export type BackupRecord =
-  /** A key, with the index of its latest write. */
-  | { readonly key: Json; readonly value: Json; readonly index: number }
+  /** A key, with the index of its latest write. One that was written only once lacks `created` and `version`. */
+  | {
+      readonly key: Json;
+      readonly value: Json;
+      readonly index: number;
+      readonly created?: number;
+      readonly version?: number;
+      readonly lease?: string;
+      readonly encoding?: Encoding;
+    }
+  /** A lease. A restore gives it a whole TTL. */
+  | { readonly lease: string; readonly ttlMs: number }
   /** An actor. Its history has the steps with the numbers from `steps[0]` up to, and without, `steps[1]`. */
   | {
       readonly actor: string;

@@ -106,6 +106,7 @@ export function trimOutcome(outcome: Outcome, storedCount: number): Outcome {
 export function fitsInline({ outcome, actor = '' }: StoredResult, storedCount: number): boolean {
   const limit = (storedCount === 0 ? MAX_INLINE_LENGTH.first : MAX_INLINE_LENGTH.later) - actor.length;
   if (outcome.type === 'send_ok') return outcome.emitted.length <= limit;
+  if (outcome.type === 'txn_ok') return outcome.result.length <= limit;
   return outcome.type !== 'error' || lengthOf(outcome as Json) <= limit;
 }
 

@@ -4,6 +4,7 @@ import { hasLog } from '../../machines/operations.ts';
 import type { Entry, PeerMessage } from '../../machines/raft/events.ts';
 import { isTextDelta } from './delta.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
+import { isKeyOperation, isLeaseId } from './key-shapes.ts';
 import { type Protocol, read } from './messages.ts';
 import { isEncodedRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
 import { type Fields, isBody, isCount, isFields, isListOf, isStorable } from './values.ts';
@@ -210,12 +211,7 @@ function isLoggedOperation(value: unknown): boolean {
   if (value.type === 'call') return isBody(value.body);
   if (value.type === 'restore') return isRestoreOperation(value);
   if (value.type === 'forget') return isOptionalCount(value.minute);
-  if (!hasValidConditions(value)) return false;
-  if (!isStorable(value.key)) return false;
-  if (value.type === 'cas') {
-    return isStorable(value.from) && isStorable(value.to) && isFlag(value.createIfNotExists);
-  }
-  return value.type === 'delete' || (value.type === 'write' && isStorable(value.value));
+  return hasValidConditions(value) && isKeyOperation(value);
 }
 
 function hasValidConditions({ ifIndex, once }: Fields): boolean {
@@ -277,6 +273,7 @@ function isIdempotencyKey(value: unknown): boolean {
 function isUnloggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'step_log') return isCount(value.from) && isCount(value.to) && isClock(value.nowMs);
+  if (value.type === 'read_lease') return isLeaseId(value.id);
   if (value.type === 'look') return isActor(value);
   return value.type === 'read' ? isStorable(value.key) : value.type === 'members' && isFlag(value.local);
 }
@@ -315,6 +312,13 @@ function isOutcome(value: unknown): boolean {
         isText(value.details ?? '') &&
         isOptionalCount(value.written)
       );
+    case 'txn_ok':
+      return isText(value.result);
+    case 'lease_ok':
+      return isLeaseId(value.id) && isCount(value.ttlMs) && isCount(value.revision);
+    case 'read_lease_ok':
+      return isCount(value.ttlMs) && isCount(value.remainingMs);
+    case 'compact_ok':
     case 'write_ok':
     case 'cas_ok':
     case 'delete_ok':

@@ -2,7 +2,8 @@ import * as v from 'valibot';
 import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
 import { isTextDelta } from './delta.ts';
-import { isCount, isFields, isStorable } from './values.ts';
+import { isKeyItem, isLeaseId, isWritable } from './key-shapes.ts';
+import { isCount, isFields, isListOf, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string(), stamp: v.string() });
@@ -47,6 +48,9 @@ export function isOutboxMessage(value: unknown): boolean {
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
+  ['lease/', v.tuple([count, count])],
+  ['changes/', v.tuple([count, v.array(count), v.pipe(v.array(v.string()), v.nonEmpty())])],
+  ['revisions', v.tuple([count, count, v.number(), count])],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.array(v.string())])],
   ['actors/', v.tuple([count, actor])],
@@ -72,7 +76,9 @@ export function isStateItem(value: unknown): boolean {
   if (!isPair(value)) return false;
   const [name, item] = value;
   if (typeof name !== 'string') return false;
-  // A key is stored with its index around its value, which may use all levels.
+  if (name.startsWith('kv/') || name.startsWith('key/')) return isKeyItem(item);
+  if (name.startsWith('replaced/')) return isListOf(item, (one) => one === null || isKeyItem(one));
+  // A register is stored with its index around its value, which may use all levels.
   const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);
   const shape = SHAPES.find(([prefix]) => name.startsWith(prefix))?.[1];
   return shape === undefined ? isStored : (isStored || isStorable(item)) && v.is(shape, item);
@@ -80,7 +86,22 @@ export function isStateItem(value: unknown): boolean {
 
 /** The shapes of a `BackupRecord`, by its first field. */
 const RECORDS = new Map<string | undefined, v.GenericSchema>([
-  ['key', v.strictObject({ key: v.unknown(), value: v.unknown(), index: count })],
+  [
+    'key',
+    v.pipe(
+      v.strictObject({
+        key: v.unknown(),
+        value: v.unknown(),
+        index: count,
+        created: v.optional(count),
+        version: v.optional(count),
+        lease: v.optional(v.string()),
+        encoding: v.optional(v.string()),
+      }),
+      v.check((record) => isWritable(record)),
+    ),
+  ],
+  ['lease', v.strictObject({ lease: v.custom(isLeaseId), ttlMs: count })],
   [
     'actor',
     v.strictObject({

@@ -54,8 +54,8 @@ export const MAX_LEVELS = 512;
 export const STORABLE = `any JSON value of at most ${MAX_LEVELS} levels and finite numbers`;
 
 /** Describes why a parsed JSON value cannot be stored, in words that complete "not …"; null if it can. */
-export function storageFault(value: unknown): string | null {
-  return faultWithin(value, MAX_LEVELS);
+export function storageFault(value: unknown, levels = MAX_LEVELS): string | null {
+  return faultWithin(value, levels);
 }
 
 /** Whether a parsed JSON value can be stored. A missing value (undefined) cannot. */

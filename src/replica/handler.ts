@@ -9,7 +9,7 @@ import type {
 } from 'xstate';
 import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
-import type { CallOperation, CallOutcome, JsonEvent } from '../../machines/operations.ts';
+import type { CallOutcome, JsonEvent } from '../../machines/operations.ts';
 import { type ActorStep, emit } from '../runtime/chart-actor.ts';
 import { createStepper, type Stepper } from '../runtime/step.ts';
 import type { RegisterStore, RegisterType } from './register-type.ts';
@@ -81,10 +81,9 @@ export function handlerActors(
   handler: WorkloadHandler | undefined,
   store: RegisterStore,
   steps?: Subject<ActorStep>,
-): RegisterType<CallOperation> {
+): RegisterType {
   const charts = new Charts(steps);
   return {
-    operations: ['call'],
     perform({ body }, index) {
       invariant(handler?.replication === 'log', 'the log has only calls of its workload', () => body.type);
       const state: Values = {

@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import type { LoggedOperation, Outcome, UnloggedOperation } from '../../machines/operations.ts';
+import type { CallOperation, Outcome } from '../../machines/operations.ts';
 
 /** The persistent state of a register (a single named value). */
 export type StoredRegister = {
@@ -19,7 +19,7 @@ export function decodeRegister([written, value]: RegisterItem): StoredRegister {
   return { written, value };
 }
 
-/** Reads and writes registers by name. Checkpoints, snapshots and change streams are built from this store. */
+/** Reads and writes registers by name. Checkpoints and snapshots are built from this store. */
 export type RegisterStore = {
   get(name: string): StoredRegister | undefined;
   /** Writes a register, or deletes it if `stored` is undefined. */
@@ -27,13 +27,11 @@ export type RegisterStore = {
 };
 
 /**
- * Implements the operations of one kind of register, such as a key-value pair or a kafka log. For each operation it
+ * Implements the operations of one kind of register, such as a kafka log. For each operation it
  * loads the register from the `RegisterStore`, runs the register's statechart, and stores the new value. Ordering,
  * deduplication and checkpoints are left to `ReplicatedState`.
  */
-export type RegisterType<Op extends { readonly type: string } = LoggedOperation | UnloggedOperation> = {
-  /** The operation types that `perform` handles. */
-  readonly operations: readonly Op['type'][];
-  /** Executes an operation. `index` is the index of its log entry or, for a read, the last applied index. */
-  perform(op: Op, index: number): Outcome;
+export type RegisterType = {
+  /** Executes a call. `index` is the index of its log entry. */
+  perform(op: CallOperation, index: number): Outcome;
 };

@@ -68,7 +68,7 @@ export type Limits = {
   /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
   readonly headersMs: number;
   readonly requestMs: number;
-  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
+  /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
   /** Requests that take longer than this are logged. */
@@ -88,7 +88,7 @@ const LIMITS: Limits = {
   connections: 10_000,
   headersMs: 10_000,
   requestMs: 30_000,
-  historyBytes: 32 * 1024 * 1024,
+  historyBytes: 4 * 1024 * 1024,
   keepAliveMs: 15_000,
   slowMs: 1_000,
   drainMs: 1_000,

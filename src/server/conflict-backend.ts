@@ -12,6 +12,7 @@ const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --
 const NO_LEADER = 'the conflict store has no leader: each node accepts writes';
 const FIXED_MEMBERS =
   'the nodes of the conflict store are fixed; name all of them in --cluster at the first start';
+const NO_CONSENSUS = 'the conflict store has no transactions and no leases; they need the Raft store';
 const NO_BACKUP =
   'the conflict store has no backup, because no node knows the whole state; copy the keys with GET /kv. ' +
   'A node with an empty directory gets them from the others';
@@ -23,6 +24,9 @@ const REFUSED_ROUTES = {
   '/outbox': NO_ACTORS,
   '/leader': NO_LEADER,
   '/peers': FIXED_MEMBERS,
+  '/txn': NO_CONSENSUS,
+  '/leases': NO_CONSENSUS,
+  '/leases/*': NO_CONSENSUS,
   '/backup': NO_BACKUP,
   '/restore': NO_BACKUP,
 };

@@ -353,8 +353,8 @@ function addWorkerRoutes(routes: RouteContext, parts: Parts): void {
     );
   };
   const keys = lacking('keys are a feature');
-  for (const url of ['/kv', '/kv/*', '/registers/*'])
-    addResource(routes, url, { GET: keys, PUT: keys, DELETE: keys });
+  for (const url of ['/kv', '/kv/*', '/registers/*', '/txn', '/leases', '/leases/*'])
+    addResource(routes, url, { GET: keys, PUT: keys, POST: keys, DELETE: keys });
   const raft = lacking('this is a route');
   for (const url of ['/leader', '/peers', '/trace']) addResource(routes, url, { GET: raft, POST: raft });
 }

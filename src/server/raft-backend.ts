@@ -1,35 +1,37 @@
 import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
+import { changesGone, unavailable } from '../actors/model/errors.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
-import { actorSource, ChangeStreams, keySource } from './http/change-streams.ts';
+import { ChangeStreams } from './http/change-streams.ts';
 import { isDeletion } from './http/disclosure.ts';
+import { KeyStreams } from './http/key-streams.ts';
 import type { OpenBackend } from './http/route-context.ts';
 import { ENVELOPE_BYTES } from './http/route-helpers.ts';
 import { addActorRoutes } from './routes/actor-routes.ts';
 import { addBackupRoutes } from './routes/backup-routes.ts';
-import { addKeyRoutes, awaitReadable, CATCH_UP_MS, prepareStream } from './routes/key-routes.ts';
+import { addKeyRoutes } from './routes/key-routes.ts';
+import { addLeaseRoutes } from './routes/lease-routes.ts';
 import { addRaftMetrics } from './routes/metrics.ts';
 import { addOperatorRoutes } from './routes/operator-routes.ts';
+import { awaitReadable, awaitStreamStart, CATCH_UP_MS } from './routes/raft-requests.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
+import { addTransactionRoute } from './routes/transaction-routes.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */
 export function raftBackend(node: ServedNode): OpenBackend {
   return (options) => {
-    const streams = new ChangeStreams(keySource(node), options);
-    const actorStreams = new ChangeStreams(actorSource(node), {
-      ...options,
-      // Actor streams need a smaller buffer than key streams, because they can read older changes from disk.
-      historyBytes: options.historyBytes / 8,
-      formatData: ({ value }) => value ?? 'null',
-    });
+    const streams = new KeyStreams(node, options);
+    const actorStreams = new ChangeStreams(node, options);
     return {
       actors: createActorService(node, actorStreams),
       addRoutes(routes) {
         addActorRoutes(routes);
         addKeyRoutes(routes, node, streams);
+        addTransactionRoute(routes, node);
+        addLeaseRoutes(routes, node);
         addOperatorRoutes(routes, node);
         addBackupRoutes(routes, createBackupStore(node));
         addTraceRoute(routes, node, () => {
@@ -37,7 +39,8 @@ export function raftBackend(node: ServedNode): OpenBackend {
           return [...voters, ...learners];
         });
       },
-      addMetrics: (registry) => addRaftMetrics(registry, node, () => streams.size + actorStreams.size),
+      addMetrics: (registry) =>
+        addRaftMetrics(registry, node, () => node.keys.watches.size + actorStreams.size),
       forwards: () => node.status().role !== 'leader',
       closeStreams() {
         streams.close();
@@ -111,7 +114,13 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       await awaitReadable(node, null);
       return { ...takePage(actors.messages(after), limit, ({ event }) => event.length), index: revision() };
     },
-    watch: (type, id, after) => prepareStream(node, streams, { key: nameOf(type, id) }, after),
+    async watch(type, id, after) {
+      const name = nameOf(type, id);
+      const index = await awaitStreamStart(node, after);
+      if (streams.isClosed) throw unavailable('this node is shutting down');
+      if (after !== null && !streams.reachesBack(name, index)) throw changesGone(index);
+      return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, name, index)) };
+    },
     async findDeletion(type, id, after) {
       const name = nameOf(type, id);
       await awaitReadable(node, null);

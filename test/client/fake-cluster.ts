@@ -148,13 +148,13 @@ export class FakeCluster {
     if (Number(query.get('limit')) > 1000) return refusal(400, 'limit must be at most 1000', false);
     const size = Math.min(this.pageSize, Number(query.get('limit') ?? this.pageSize));
     const keys = [...new Set(this.log.map(({ key }) => key))].sort();
+    const index = Number(query.get('at') ?? this.log.length);
     const all = keys
-      .filter((key) => key.startsWith(prefix) && key > after && this.at(key).value !== undefined)
-      .map((key) => ({ key, value: this.at(key).value, index: this.at(key).written }));
+      .filter((key) => key.startsWith(prefix) && key > after && this.at(key, index).value !== undefined)
+      .map((key) => ({ key, value: this.at(key, index).value, index: this.at(key, index).written }));
     const items = all.slice(0, size);
     const next = all.length > size ? items.at(-1)?.key : null;
-    const index = this.log.length;
-    return Response.json({ items, next, index }, { headers: { 'Actorum-Index': String(index) } });
+    return Response.json({ items, next, index }, { headers: { 'Actorum-Index': String(this.log.length) } });
   }
 
   #stream({ node, path, headers }: Asked, signal: RequestInit['signal']): Response {

@@ -1,4 +1,4 @@
-import { map, retry, take, toArray } from 'rxjs';
+import { map, take, toArray } from 'rxjs';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { connect, type Entry } from '../../src/client/index.ts';
 import { FakeCluster, settled, virtualTime } from './fake-cluster.ts';
@@ -38,9 +38,9 @@ test('a watch shows the present state of a key, and then its changes', async () 
   nodes.write('x', undefined);
   await vi.advanceTimersByTimeAsync(100);
   expect(watched.entries).toEqual([
-    { key: 'x', value: 'α', index: 1 },
-    { key: 'x', value: 'βγ', index: 3 },
-    { key: 'x', value: undefined, index: 4 },
+    { key: 'x', value: 'α', index: 1, cursor: '1' },
+    { key: 'x', value: 'βγ', index: 3, cursor: '3' },
+    { key: 'x', value: undefined, index: 4, cursor: '4' },
   ]);
 });
 
@@ -107,24 +107,39 @@ test('a node that no longer has the changes is left for one that has them', asyn
   expect(watched.entries.map(({ value }) => value)).toEqual([1, 2, 3]);
 });
 
-test('when no node has the changes, the watch fails with status 410, and retry() shows the present state', async () => {
-  const failing = record(client().watch('x'));
-  const values: unknown[] = [];
-  client()
-    .watch('x')
-    .pipe(retry())
-    .subscribe(({ value }) => values.push(value));
+test('after a gap, a watch shows the keys that have changed or gone', async () => {
+  for (const key of ['a/gone', 'a/changed', 'a/same']) nodes.write(key, 1);
+  const [all, one] = [record(client().watch({ prefix: 'a/' })), record(client().watch('a/gone'))];
   await vi.advanceTimersByTimeAsync(100);
-  for (const url of nodes.urls) nodes.historyOf[url] = 2;
+  for (const url of nodes.urls) nodes.historyOf[url] = 5;
   nodes.cut();
-  nodes.write('x', 1);
-  nodes.write('x', 2);
-  await vi.advanceTimersByTimeAsync(1000);
-  expect(failing.end).toMatchObject({ status: 410, applied: false });
-  nodes.write('x', 3);
-  await vi.advanceTimersByTimeAsync(1000);
-  expect(values).toEqual([undefined, 2, 3]);
+  nodes.write('a/gone', undefined);
+  nodes.write('a/changed', 2);
+  // The new list fails for longer than its deadline.
+  nodes.faultOf = ({ headers }) => (headers.has('last-event-id') ? undefined : 'busy');
+  await vi.advanceTimersByTimeAsync(12_000);
+  nodes.faultOf = () => undefined;
+  await vi.advanceTimersByTimeAsync(3000);
+  nodes.write('a/new', 3);
+  await vi.advanceTimersByTimeAsync(100);
+  expect(all.entries.slice(3)).toEqual([
+    { key: 'a/changed', value: 2, index: 5, cursor: '3' },
+    { key: 'a/gone', value: undefined, index: 5, cursor: '3' },
+    { key: 'a/new', value: 3, index: 6, cursor: '6' },
+  ]);
+  expect(one.entries.map(({ value }) => value)).toEqual([1, undefined]);
 });
+
+test.each([0, 1, 2])(
+  'a watch that continues after a gap fails with status 410, with %i nodes down',
+  async (count) => {
+    for (const url of nodes.urls) nodes.historyOf[url] = 2;
+    nodes.faultOf = ({ node }) => (nodes.urls.indexOf(node) < count ? 'refused' : undefined);
+    const watched = record(client().watch('x', { since: 1 }));
+    await vi.advanceTimersByTimeAsync(2000);
+    expect(watched.end).toMatchObject({ status: 410, applied: false });
+  },
+);
 
 test('a quiet stream can be continued when its last change is long ago', async () => {
   const watched = record(client().watch('x'));

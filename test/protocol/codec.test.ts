@@ -354,7 +354,7 @@ const PEER_MESSAGES: PeerMessage[] = [
     },
     after: 'key/"a"',
     items: [
-      ['key/"b"', [3, { a: [null] }]],
+      ['key/"b"', [3, { a: [null] }, 2, 2]],
       ['origin/n1', [1, 2, []]],
     ],
     next: null,

@@ -29,7 +29,7 @@ it('a node drops snapshots with malformed items, and installs the next correct o
     cluster.tell('n2', 'n1', { type: 'snapshot.request', ...chunk, cluster: hashMembers(voters) });
   };
   for (const item of MALFORMED) send(item, ['malformed']);
-  send(['key/"x"', [5, 'value']], ['correct']);
+  send(['key/"x"', [5, 'value', 5, 1]], ['correct']);
   await expect
     .poll(() => cluster.sent.has('snapshot.response') || cluster.log('n1'), { timeout: 60_000 })
     .toBe(true);

@@ -3,10 +3,10 @@ import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import type { Answer } from '../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../src/actors/model/actor-types.ts';
-import { nameOfKey } from '../../src/replica/raft/key-registers.ts';
+import { HISTORY_BYTES } from '../../src/replica/raft/keys/history.ts';
+import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
-import type { Change } from '../../src/stores/raft/change-history.ts';
-import type { NodeStatus, ServedNode, StoredItem } from '../../src/stores/raft/served-node.ts';
+import type { NodeStatus, ServedNode } from '../../src/stores/raft/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
 import { codeOf } from './in-process.ts';
@@ -15,7 +15,6 @@ import { codeOf } from './in-process.ts';
 export class MemoryNode implements ServedNode {
   readonly id = 'n1';
   readonly clusterId = 'memory';
-  readonly changes = new Subject<Change | null>();
   readonly syncs = new Subject<number>();
   openRequests = 0;
   readonly actors = { types: new ActorTypes([]), changes: NEVER } as unknown as ServedNode['actors'];
@@ -23,7 +22,8 @@ export class MemoryNode implements ServedNode {
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
   readonly measurements = NEVER;
-  readonly items = new Map<string, StoredItem>();
+  readonly #items = new StateItems();
+  readonly keys: KeyStore;
   readonly requests: ClientOperation[] = [];
   readonly #once = new Map<string, Answer>();
   readonly peers = (): readonly PeerState[] => [
@@ -53,6 +53,10 @@ export class MemoryNode implements ServedNode {
   stepper: Promise<void> = Promise.resolve();
   state: Partial<NodeStatus> = {};
 
+  constructor(historyBytes = HISTORY_BYTES) {
+    this.keys = new KeyStore(this.#items, historyBytes);
+  }
+
   async request(op: ClientOperation): Promise<Answer> {
     this.requests.push(op);
     await this.stepper;
@@ -61,7 +65,7 @@ export class MemoryNode implements ServedNode {
     const name = 'once' in op ? JSON.stringify([op.once?.series, op.once?.number]) : '';
     const earlier = this.#once.get(name);
     if (earlier !== undefined) return earlier;
-    const answer = this.#carryOut(op as { type: string; key: Json; value?: Json; ifIndex?: number });
+    const answer = this.#carryOut(op);
     if (name !== '') this.#once.set(name, answer);
     return answer;
   }
@@ -70,21 +74,8 @@ export class MemoryNode implements ServedNode {
     return index <= this.index;
   }
 
-  list(prefix: string, after: string | null, limit: number): readonly StoredItem[] {
-    return [...this.items.values()]
-      .filter(({ key }) => key.startsWith(prefix) && (after === null || compare(key, after) > 0))
-      .sort((a, b) => compare(a.key, b.key))
-      .slice(0, limit);
-  }
-
-  get(key: string): StoredItem | null {
-    return this.items.get(key) ?? null;
-  }
-
   snapshot() {
-    const items = new StateItems();
-    for (const { key, index, value } of this.items.values()) items.add(nameOfKey(key), [index, value]);
-    return { index: this.index, items: items.freeze(null) };
+    return { index: this.index, items: this.#items.freeze(null) };
   }
 
   status(): NodeStatus {
@@ -109,29 +100,28 @@ export class MemoryNode implements ServedNode {
 
   /** Applies a write at once. */
   write(key: string, value: Json | undefined): number {
-    this.index += 1;
-    if (value === undefined) this.items.delete(key);
-    else this.items.set(key, { key, value, index: this.index });
-    this.changes.next({ key, index: this.index, value });
+    this.#carryOut(value === undefined ? { type: 'delete', key } : { type: 'write', key, value });
     return this.index;
   }
 
-  #carryOut(op: { type: string; key: Json; value?: Json; ifIndex?: number }): Answer {
-    const item = typeof op.key === 'string' ? this.get(op.key) : null;
+  #carryOut(op: ClientOperation): Answer {
     const answer = (outcome: object) => ({ outcome: outcome as ClientOutcome, index: this.index });
     switch (op.type) {
       case 'read':
       case 'ryw_read': {
-        const found = item === null ? { value: null } : { value: item.value, written: item.index };
-        return answer({ type: `${op.type}_ok`, ...found, index: this.index });
+        const found = this.keys.perform({ type: 'read', key: op.key }, this.index, 1);
+        return answer({ ...found, type: `${op.type}_ok`, index: this.index });
       }
+      case 'read_lease':
+        return answer(this.keys.perform(op, this.index, 1));
       case 'write':
-      case 'delete': {
-        if (op.ifIndex !== undefined && op.ifIndex !== (item?.index ?? 0)) {
-          return answer({ type: 'error', code: 22, text: `the key was last written at ${item?.index ?? 0}` });
-        }
-        this.write(op.key as string, op.value);
-        return answer({ type: `${op.type}_ok` });
+      case 'delete':
+      case 'txn':
+      case 'lease':
+      case 'compact': {
+        const outcome = this.keys.perform(op, this.index + 1, 1);
+        if (outcome.type !== 'error') this.index += 1;
+        return answer(outcome);
       }
       case 'members':
         return answer({
@@ -149,8 +139,4 @@ export class MemoryNode implements ServedNode {
         return answer({ type: 'error', code: 10, text: `unknown type ${op.type}` });
     }
   }
-}
-
-function compare(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }

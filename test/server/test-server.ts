@@ -6,8 +6,10 @@ import { MemoryNode } from './memory-node.ts';
 /** The HTTP interface of a node in memory, and what it has logged. */
 export type TestServer = HttpServer & { readonly node: MemoryNode; readonly logged: string[] };
 
-export async function startServer(options: Partial<HttpOptions> = {}): Promise<TestServer> {
-  const node = new MemoryNode();
+export async function startServer(
+  options: Partial<HttpOptions> = {},
+  node = new MemoryNode(),
+): Promise<TestServer> {
   const logged: string[] = [];
   const log = createLogger('info', (line) => logged.push(line));
   const server = await openHttp({

@@ -55,7 +55,7 @@ it('a directory keeps its keys and their idempotency records, also after a resta
 });
 
 it('a directory keeps an actor with its child, its timer, its open promise, its outbox and its idempotency record', async () => {
-  const key = 'job/a/call/1rfb3wa1-1_c.1';
+  const key = 'job/a/call/14m5coi1-1_c.1';
   const { ask } = await start(unpack(FORMAT), machines);
   expect(await ask('/actors/job?status=active&version=1')).toMatchObject({ items: [{ id: 'a' }] });
   expect(await ask('/actors/job/a', { ...KEYED, body: '{}' })).toMatchObject({

@@ -4,7 +4,8 @@ import type { BackupRecord } from '../../protocol/backup.ts';
 import type { RegisterItem } from '../register-type.ts';
 import { ACTOR_PREFIXES, ACTORS, type ActorTables, toBackupRecords } from './actor-tables.ts';
 import { createRecordEncoder, EXPIRY, loadClientRecord, REQUESTS } from './idempotency.ts';
-import { keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import { encodeKey, type KeyItem, keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import { LEASED, LEASES, type LeaseItem, moveKey } from './keys/leases.ts';
 import { OUTBOX } from './outbox-tables.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
 
@@ -12,7 +13,7 @@ import type { FrozenItems, StateItems } from './state-items.ts';
 
 const KEY_PREFIXES = [STRING_KEYS, OTHER_KEYS];
 /** The key prefixes of all state items that restoring a backup writes. */
-const PREFIXES = [...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS, EXPIRY];
+const PREFIXES = [LEASES, LEASED, ...KEY_PREFIXES, ...ACTOR_PREFIXES, REQUESTS, EXPIRY];
 /** A backup page ends as soon as it reaches either this many records or this many characters. */
 const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** The maximum number of items per key prefix that one `abort` operation scans. Later operations do the rest. */
@@ -45,9 +46,21 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
 }
 
 function toRecords([name, item]: StateItem, items: FrozenItems): readonly BackupRecord[] | null {
+  if (name.startsWith(LEASED)) return null;
+  if (name.startsWith(LEASES)) return [{ lease: name.slice(LEASES.length), ttlMs: (item as LeaseItem)[1] }];
   if (!KEY_PREFIXES.some((prefix) => name.startsWith(prefix))) return toBackupRecords(name, item, items);
-  const [index, value] = item as RegisterItem;
-  return [{ key: keyOf(name) ?? JSON.parse(name.slice(OTHER_KEYS.length)), value, index }];
+  const [index, value, created, version, lease, encoding] = item as KeyItem;
+  const isRewritten = created !== index || version > 1;
+  return [
+    {
+      key: keyOf(name),
+      value,
+      index,
+      ...(isRewritten && { created, version }),
+      ...(lease && { lease }),
+      ...(encoding && { encoding }),
+    },
+  ];
 }
 
 /** The progress of the most recent restore from a backup. It is stored in the replicated state. */
@@ -124,7 +137,7 @@ export function applyRestore(
     if (op.action === 'abort') return DONE;
     if (status.phase !== 'over') return { ...RESTORING, text: 'another restore is under way' };
     if (op.action !== 'load' || op.part !== 0) return refused('the restore was aborted');
-    if ([...KEY_PREFIXES, ACTORS, OUTBOX].some((prefix) => items.page(prefix, null, 1).length > 0))
+    if ([LEASES, ...KEY_PREFIXES, ACTORS, OUTBOX].some((prefix) => items.page(prefix, null, 1).length > 0))
       return refused('the cluster is not empty; restore into nodes with new data directories');
     status = { ...status, id: op.id, phase: 'loading', parts: 0, began: revision, after: null };
   }
@@ -155,9 +168,17 @@ function load(
   revision: number,
   position: number,
 ): void {
-  if ('key' in record) items.set(nameOfKey(record.key), [record.index, record.value]);
+  if ('key' in record) loadKey(items, record);
+  else if ('lease' in record) items.set(LEASES + record.lease, [revision, record.ttlMs] satisfies LeaseItem);
   else if ('requests' in record) loadClientRecord(items, record, revision, position);
   else tables.load(record);
+}
+
+function loadKey(items: StateItems, record: Extract<BackupRecord, { key: unknown }>): void {
+  const { value, index: written, created = written, version = 1, lease = null, encoding = null } = record;
+  const name = nameOfKey(record.key);
+  items.set(name, encodeKey({ value, written, created, version, lease, encoding }));
+  if (name.startsWith(STRING_KEYS)) moveKey(items, name.slice(STRING_KEYS.length), null, lease);
 }
 
 /**

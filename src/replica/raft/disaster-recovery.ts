@@ -1,9 +1,9 @@
+import { listSteps } from '../../../machines/keys/transactions.ts';
 import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import type { RegisterItem } from '../register-type.ts';
 import type { ActorTables } from './actor-tables.ts';
 import { skipRevisions } from './backup.ts';
-import { nameOfKey } from './key-registers.ts';
+import { type KeyItem, nameOfKey, STRING_KEYS } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
 /**
@@ -18,6 +18,8 @@ export function planRecovery(unconfirmed: readonly Entry[], wallMs: number): Rec
   const actors = new Set<string>();
   for (const { op } of unconfirmed) {
     if (op?.type === 'write' || op?.type === 'cas') keys.add(nameOfKey(op.key));
+    if (op?.type === 'txn')
+      for (const step of listSteps(op)) if (step.type === 'put') keys.add(STRING_KEYS + step.key);
     if (op?.type === 'commit') actors.add(op.name);
   }
   return [
@@ -40,8 +42,8 @@ export function applyRecovery(
     case 'renumberActor':
       return tables.renumber(op.name, revision);
     case 'renumberKey': {
-      const [, value] = items.get<RegisterItem>(op.name) ?? [];
-      if (value !== undefined) items.set(op.name, [revision, value]);
+      const item = items.get<KeyItem>(op.name);
+      if (item !== undefined) items.set(op.name, [revision, ...item.slice(1)]);
     }
   }
 }

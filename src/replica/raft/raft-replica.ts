@@ -89,7 +89,12 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Only `ryw-kv` needs sessions. A `lin-kv` reply contains no log index, so there is nothing to remember.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.state = new ReplicatedState(steps, membershipOf(this.#input.voters), options.handler);
+    this.state = new ReplicatedState(
+      steps,
+      membershipOf(this.#input.voters),
+      options.handler,
+      options.historyBytes,
+    );
     this.#state = new AppliedState(this.state, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),

@@ -272,7 +272,7 @@ function* scanMerged(
 }
 
 /** Estimates the length of a value as JSON, without serializing it. */
-function estimateSize(value: Json | undefined): number {
+export function estimateSize(value: Json | undefined): number {
   if (typeof value === 'string') return value.length + 2;
   if (typeof value !== 'object' || value === null) return 8;
   let size = 8;

@@ -4,14 +4,15 @@ import { outcomeOf } from '../../../machines/durable/changes.ts';
 import { type CommitOperation, decodeChange, encodeChange } from '../../../machines/durable/encoding.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
+  type CallOperation,
   decodeIdempotencyKey,
   ERROR,
   isAtMostOnce,
+  type KeyOperation,
   type LoggedOperation,
   type Outcome,
   type ReadActorOperation,
   type StepLogOperation,
-  type UnloggedOperation,
 } from '../../../machines/operations.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, QueuedRead } from '../../../machines/raft/events.ts';
@@ -35,7 +36,8 @@ import { ActorTables, type AppliedChange, isDeletedSince } from './actor-tables.
 import { applyRestore, RESTORING, type RestoreStatus, readRestoreStatus } from './backup.ts';
 import { applyRecovery } from './disaster-recovery.ts';
 import { IdempotencyRecords } from './idempotency.ts';
-import { KeyRegisters, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import { OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
+import { KeyStore } from './keys/key-store.ts';
 import { Origins } from './origins.ts';
 import { StateItems } from './state-items.ts';
 
@@ -51,13 +53,6 @@ const NO_ACTORS = {
   code: ERROR.notSupported,
   text: 'the leader runs no durable actors',
 } as const;
-
-/** A write to one key. `name` is the key's name in the replicated state; `stored` is undefined for a deletion. */
-export type RegisterChange = {
-  readonly name: string;
-  readonly index: number;
-  readonly stored: StoredRegister | undefined;
-};
 
 /** The callbacks through which `ReplicatedState` talks to the runtime that executes durable actors. */
 export type ActorHooks = {
@@ -77,6 +72,7 @@ export type ActorHooks = {
  */
 export class ReplicatedState {
   readonly items: StateItems;
+  readonly keys: KeyStore;
   readonly tables: ActorTables;
   idempotency: IdempotencyRecords;
   #origins = new Origins();
@@ -84,10 +80,7 @@ export class ReplicatedState {
   appliedTerm = 0;
   /** The hooks into the durable-actor runtime; null if this node runs no durable actors. */
   actors: ActorHooks | null = null;
-  /** Called whenever a key is written or deleted. */
-  onChange: ((change: RegisterChange) => void) | null = null;
-  /** Maps each operation type, such as `cas`, to the register implementation that handles it. */
-  readonly #types: ReadonlyMap<string, RegisterType>;
+  readonly #calls: RegisterType;
   #appliedIndex = 0;
   #restore: RestoreStatus;
   #membership: Membership;
@@ -96,11 +89,13 @@ export class ReplicatedState {
    * @param steps receives every statechart transition, for tracing
    * @param membership the cluster's membership before the first log entry
    * @param handler the workload handler that applies `call` entries
+   * @param historyBytes the size of the history of keys
    */
   constructor(
     steps?: Subject<ActorStep>,
     membership: Membership = membershipOf([]),
     handler?: WorkloadHandler,
+    historyBytes = 0,
   ) {
     this.#membership = membership;
     this.items = new StateItems();
@@ -108,14 +103,11 @@ export class ReplicatedState {
     this.tables = new ActorTables(this.items);
     this.idempotency = new IdempotencyRecords(this.items);
     const store: RegisterStore = {
-      get: (name) => this.register(name),
+      get: (name) => this.#get(name),
       set: (name, stored) => this.#set(name, stored),
     };
-    const all: readonly RegisterType[] = [
-      new KeyRegisters(store, steps),
-      handlerActors(handler, store, steps),
-    ];
-    this.#types = new Map(all.flatMap((type) => type.operations.map((name) => [name, type])));
+    this.#calls = handlerActors(handler, store, steps);
+    this.keys = new KeyStore(this.items, historyBytes, steps);
   }
 
   /** The index of the last entry applied. */
@@ -170,6 +162,7 @@ export class ReplicatedState {
       if (op?.type === 'recovery') {
         applyRecovery(this.items, this.tables, op, this.revision);
         this.#restore = readRestoreStatus(this.items);
+        this.keys.restartHistory(this.revision);
         continue;
       }
       // Skip actor commits during a restore. The actor runtime stopped when the restore began, so no client has seen
@@ -228,6 +221,7 @@ export class ReplicatedState {
   takeChanges(): readonly StateChange[] {
     for (const [node, value] of this.#origins.takeChanges()) this.items.set(ORIGIN + node, value);
     this.idempotency.flush();
+    this.keys.history.flush();
     return this.items.takeChanges();
   }
 
@@ -246,17 +240,19 @@ export class ReplicatedState {
     this.#membership = membership;
     for (const [name, value] of this.items.scan(ORIGIN))
       this.#origins.restore(name.slice(ORIGIN.length), value);
+    this.keys.reload();
   }
 
   /** Returns all registers, keyed by name. For tests only, because it loads every register into memory. */
   values(): ReadonlyMap<string, RegisterItem> {
-    return new Map(
-      [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [...this.items.scan<RegisterItem>(prefix)]),
-    );
+    const items = [STRING_KEYS, OTHER_KEYS, VALUE].flatMap((prefix) => [
+      ...this.items.scan<RegisterItem>(prefix),
+    ]);
+    return new Map(items.map(([name, [written, value]]) => [name, [written, value]]));
   }
 
-  /** Returns the register stored under `name`, or undefined if it does not exist. */
-  register(name: string): StoredRegister | undefined {
+  /** Returns the handler's register stored under `name`, or undefined if it does not exist. */
+  #get(name: string): StoredRegister | undefined {
     const item = this.items.get<RegisterItem>(name);
     return item && decodeRegister(item);
   }
@@ -264,10 +260,12 @@ export class ReplicatedState {
   #change(op: LoggedOperation): { readonly index: number; readonly outcome: Outcome } {
     const index = this.revision;
     if (op.type === 'restore') {
-      const { phase } = this.#restore;
+      const { phase, floor } = this.#restore;
       this.idempotency.flush();
       const outcome = applyRestore(this.items, this.tables, op, this.#appliedIndex);
       this.#restore = readRestoreStatus(this.items);
+      if (this.#restore.floor !== floor || this.#restore.phase !== phase)
+        this.keys.restartHistory(this.revision);
       if (this.#restore.phase !== phase) this.actors?.onRestore();
       return { index: this.revision, outcome };
     }
@@ -278,8 +276,10 @@ export class ReplicatedState {
     }
     const apply = () => this.#perform(op);
     if (!('once' in op) || op.once === undefined) return { index, outcome: apply() };
+    // Each attempt of a grant proposes another random id.
+    const chosen = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
     // Do not change how the request is serialized here: idempotency records on disk store a hash of this string.
-    const request = JSON.stringify({ ...op, once: null, nowMs: null });
+    const request = JSON.stringify({ ...chosen, once: null, nowMs: null });
     return this.idempotency.apply(decodeIdempotencyKey(op.once), request, index, apply);
   }
 
@@ -303,18 +303,15 @@ export class ReplicatedState {
     this.actors?.onCommit(change, index, term);
   }
 
-  #perform(op: LoggedOperation | UnloggedOperation): Outcome {
-    const type = this.#types.get(op.type);
-    invariant(type !== undefined, 'each operation belongs to a type of actors', () => op);
-    return type.perform(op, this.revision);
+  #perform(op: KeyOperation | CallOperation): Outcome {
+    if (op.type === 'call') return this.#calls.perform(op, this.revision);
+    return this.keys.perform(op, this.revision, this.appliedTerm);
   }
 
-  /** Writes a register, or deletes it if `stored` is undefined, and notifies `onChange`. */
+  /** Writes a handler's register, or deletes it if `stored` is undefined. */
   #set(name: string, stored: StoredRegister | undefined): void {
     const item = stored && encodeRegister(stored);
     if (this.items.get(name) !== undefined) this.items.set(name, item);
     else if (item !== undefined) this.items.add(name, item, { isCached: true });
-    else return;
-    this.onChange?.({ name, index: this.revision, stored });
   }
 }

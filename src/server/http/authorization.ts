@@ -37,7 +37,9 @@ export type Question =
       | { readonly action: 'create'; readonly input: string }
     ))
   | { readonly action: 'list' | 'count'; readonly type: string; readonly where: Where }
-  | { readonly action: 'kv.read' | 'kv.write' | 'kv.list'; readonly key: string }
+  | { readonly action: 'kv.read' | 'kv.write' | 'kv.list' | 'kv.deletePrefix'; readonly key: string }
+  | { readonly action: 'lease.grant' }
+  | { readonly action: 'lease.use'; readonly lease: string }
   | { readonly action: 'types' | 'metrics' | 'backup' | 'trace' | 'operate' };
 
 /**
@@ -80,8 +82,10 @@ type AnyAccessRequest = {
   readonly input?: unknown;
   /** For `list` and `count`: the conditions on indexed fields, such as `{ customer: 'c-7' }`. */
   readonly where?: Where;
-  /** For `kv.read` and `kv.write`: the key. For `kv.list`: the key prefix. */
+  /** For `kv.read` and `kv.write`: the key. For `kv.list` and `kv.deletePrefix`: the key prefix. */
   readonly key?: string;
+  /** For `lease.use`: the id of the lease that the client reads, renews, revokes, or attaches a key to. */
+  readonly lease?: string;
   readonly headers: IncomingHttpHeaders;
   /**
    * The Node.js request, including any properties added by your middleware. All calls in one `POST /batch` request

@@ -11,43 +11,13 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
-import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import type { ChangeSink } from '../../actors/actor-service.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
 import { ChangeHistory, type RecordedChange } from '../../stores/raft/change-history.ts';
-import type { NodeStatus, ServedNode } from '../../stores/raft/served-node.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
 
-/** A source of changes for watch streams: either a node's keys or its actors. */
-export type ChangeSource = Pick<ServedNode, 'changes'> & {
-  status(): Pick<NodeStatus, 'revision' | 'restoredAt' | 'leader'>;
-  /** Reads all changes to `key` after index `after` from disk. Returns null if some of them are no longer stored. */
-  past(key: string, after: number): Iterable<RecordedChange> | null;
-};
-
-/**
- * The change source for keys. Old values are not stored, so `past` returns null if the key has changed since `after`.
- */
-export function keySource(node: Pick<ServedNode, 'changes' | 'status' | 'get'>): ChangeSource {
-  return {
-    changes: node.changes,
-    status: () => node.status(),
-    past: (key, after) => ((node.get(key)?.index ?? Number.POSITIVE_INFINITY) <= after ? [] : null),
-  };
-}
-
-/** The change source for actors. `past` reads the actor's stored history. */
-export function actorSource(node: Pick<ServedNode, 'actors' | 'status'>): ChangeSource {
-  const { actors } = node;
-  return {
-    changes: actors.changes,
-    status: () => node.status(),
-    past: (key, after) => actors.past(key, after),
-  };
-}
-
-/** What a client watches: a single key, or all keys that start with `prefix`. */
-export type Watched = { readonly key: string } | { readonly prefix: string };
+type ChangeSource = Pick<ServedNode, 'actors' | 'status'>;
 
 /** The part of an HTTP response that a stream uses. */
 export type EventSink = {
@@ -65,8 +35,6 @@ type Options = {
   /** The size of the in-memory buffer of recent changes, from which slow or reconnecting clients catch up. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
-  /** Formats the `data` field of a server-sent event. `key` is null if the client watches a single key. */
-  readonly formatData?: (change: RecordedChange, key: string | null) => JsonText;
 };
 
 /** How long a browser waits before it reconnects. */
@@ -91,15 +59,31 @@ export function asEvents(response: EventSink, cursorOf: (index: number) => strin
 }
 
 /**
- * Streams changes to watching clients. Changes are not queued per client: once a slow client can receive again, it
+ * Emits at each interval whether the node is in contact with its cluster. It is not if it has known no leader twice in a
+ * row. Its streams should then end, because they may be missing changes.
+ */
+export function observeContact(
+  node: Pick<ServedNode, 'status'>,
+  timers: Timers,
+  name: string,
+  intervalMs: number,
+): Observable<boolean> {
+  return timerOf(timers, name, intervalMs).pipe(
+    repeat(),
+    map(() => node.status().leader !== null),
+    startWith(true),
+    pairwise(),
+    map(([before, now]) => before || now),
+  );
+}
+
+/**
+ * Streams the changes of actors. Changes are not queued per client: once a slow client can receive again, it
  * catches up from the shared `ChangeHistory` buffer. If the changes it needs are gone by then, it is disconnected.
  */
 export class ChangeStreams {
   readonly #node: ChangeSource;
-  readonly #options: Options;
   readonly #history: ChangeHistory;
-  /** Emits every change. Streams that watch a prefix subscribe to it. */
-  readonly #changes = new Subject<RecordedChange>();
   /**
    * Maps each watched key to a subject that emits its changes, so that a change reaches only the streams for its key.
    */
@@ -112,28 +96,19 @@ export class ChangeStreams {
 
   constructor(node: ChangeSource, options: Options) {
     this.#node = node;
-    this.#options = options;
     this.#history = new ChangeHistory(node.status().revision, options.historyBytes);
-    this.#subscription = node.changes.subscribe((change) => {
+    this.#subscription = node.actors.changes.subscribe((change) => {
       if (change === null) return this.#restart();
       const entry = this.#history.add(change);
       if (this.#size === 0) return;
       // Read the value once for all streams, because each read may build it again.
       const recorded = { index: entry.index, key: entry.key, value: entry.value };
       this.#changesByKey.get(change.key)?.next(recorded);
-      this.#changes.next(recorded);
     });
-    // Send keep-alives, so that both sides can detect dead connections. If this node has no leader at two consecutive
-    // keep-alives, end all streams instead, because the node may be partitioned and missing changes.
-    const name = `keep ${options.formatData === undefined ? 'keys' : 'actors'} alive`;
-    const leadership = timerOf(options.timers, name, options.keepAliveMs).pipe(
-      repeat(),
-      map(() => node.status().leader !== null),
-      startWith(true),
-      pairwise(),
-    );
+    // Keep-alives let both sides detect dead connections.
+    const contact = observeContact(node, options.timers, 'keep actors alive', options.keepAliveMs);
     this.#subscription.add(
-      leadership.subscribe(([before, now]) => (before || now ? this.#keepAlives : this.#ends).next()),
+      contact.subscribe((hasContact) => (hasContact ? this.#keepAlives : this.#ends).next()),
     );
   }
 
@@ -147,8 +122,8 @@ export class ChangeStreams {
   }
 
   /** Whether all changes after `index` are still available, so that a stream can resume from there. */
-  reachesBack(watched: Watched, index: number): boolean {
-    return index >= this.#history.floor || this.#past(watched, index) !== null;
+  reachesBack(key: string, index: number): boolean {
+    return index >= this.#history.floor || this.#past(key, index) !== null;
   }
 
   /** Yields the changes to `key` after `index` that are still in the in-memory buffer. */
@@ -160,20 +135,13 @@ export class ChangeStreams {
    * Sends all changes after `index` until the client disconnects.
    * @param index an index for which `reachesBack` is true
    */
-  open(response: ChangeSink, watched: Watched, index: number): void {
-    const stream = new ChangeStream(
-      response,
-      this.#history,
-      watched,
-      index,
-      (after) => this.#past(watched, after),
-      this.#options.formatData ?? formatKeyChange,
-    );
+  open(response: ChangeSink, key: string, index: number): void {
+    const stream = new ChangeStream(response, this.#history, key, index, (after) => this.#past(key, after));
     const closed = new Subject<void>();
     response.on('close', () => closed.next());
     this.#size += 1;
     merge(
-      this.#observeChanges(watched).pipe(tap((change) => stream.offer(change))),
+      this.#observeChanges(key).pipe(tap((change) => stream.offer(change))),
       this.#keepAlives.pipe(tap(() => stream.keepAlive())),
       this.#ends.pipe(tap(() => stream.end())),
     )
@@ -188,11 +156,11 @@ export class ChangeStreams {
     this.#ends.next();
   }
 
-  #past(watched: Watched, after: number): Iterable<RecordedChange> | null {
+  #past(key: string, after: number): Iterable<RecordedChange> | null {
     // A stream cannot resume from an index that precedes the last restore from a backup, because its client may have
     // seen writes that the backup lacks.
     const isLost = after < this.#node.status().restoredAt;
-    return 'key' in watched && !isLost ? this.#node.past(watched.key, after) : null;
+    return isLost ? null : this.#node.actors.past(key, after);
   }
 
   /**
@@ -203,26 +171,18 @@ export class ChangeStreams {
     this.#ends.next();
   }
 
-  /** Returns the changes to the watched key. For a prefix, returns all changes, and the stream filters them itself. */
-  #observeChanges(watched: Watched): Observable<RecordedChange> {
-    if (!('key' in watched)) return this.#changes;
-    const changes = this.#changesByKey.get(watched.key) ?? new Subject();
-    this.#changesByKey.set(watched.key, changes);
-    return changes.pipe(finalize(() => changes.observed || this.#changesByKey.delete(watched.key)));
+  #observeChanges(key: string): Observable<RecordedChange> {
+    const changes = this.#changesByKey.get(key) ?? new Subject();
+    this.#changesByKey.set(key, changes);
+    return changes.pipe(finalize(() => changes.observed || this.#changesByKey.delete(key)));
   }
-}
-
-/** Formats the `data` field of the server-sent event for a key that was written or deleted. */
-function formatKeyChange({ value }: RecordedChange, key: string | null): JsonText {
-  return jsonObject(key === null ? {} : toJson({ key }), value === null ? { deleted: true } : { value });
 }
 
 class ChangeStream {
   readonly #response: ChangeSink;
   readonly #history: ChangeHistory;
-  readonly #watched: Watched;
+  readonly #key: string;
   readonly #past: (after: number) => Iterable<RecordedChange> | null;
-  readonly #formatData: NonNullable<Options['formatData']>;
   /** All watched changes up to this index have been sent to the client. */
   #index: number;
   /** True while the response buffer is full and the stream is waiting for `drain`. */
@@ -233,16 +193,14 @@ class ChangeStream {
   constructor(
     response: ChangeSink,
     history: ChangeHistory,
-    watched: Watched,
+    key: string,
     index: number,
     past: (after: number) => Iterable<RecordedChange> | null,
-    formatData: NonNullable<Options['formatData']>,
   ) {
     this.#past = past;
-    this.#formatData = formatData;
     this.#response = response;
     this.#history = history;
-    this.#watched = watched;
+    this.#key = key;
     this.#index = index;
   }
 
@@ -256,9 +214,9 @@ class ChangeStream {
     if (!this.#isBehind) this.#catchUp();
   }
 
-  /** Sends a new change, unless the stream is waiting for `drain` or does not watch its key. */
+  /** Sends a new change, unless the stream is waiting for `drain`. */
   offer(change: RecordedChange): void {
-    if (!this.#isBehind && change.index > this.#index && this.#isWatched(change.key)) this.#send(change);
+    if (!this.#isBehind && change.index > this.#index) this.#send(change);
   }
 
   keepAlive(): void {
@@ -292,19 +250,14 @@ class ChangeStream {
       this.#index = Math.max(this.#index, this.#history.latest);
     }
     for (const change of this.#history.after(this.#index)) {
-      if (this.#isWatched(change.key)) this.#send(change);
+      if (change.key === this.#key) this.#send(change);
       else this.#index = change.index;
       if (this.#isBehind) return;
     }
   }
 
-  #isWatched(key: string): boolean {
-    return 'key' in this.#watched ? key === this.#watched.key : key.startsWith(this.#watched.prefix);
-  }
-
   #send(change: RecordedChange): void {
     this.#index = change.index;
-    const data = this.#formatData(change, 'key' in this.#watched ? null : change.key);
-    this.#isBehind = !this.#response.change(change.index, data);
+    this.#isBehind = !this.#response.change(change.index, change.value);
   }
 }

@@ -1,8 +1,10 @@
 import type { FastifyRequest } from 'fastify';
 import type { Json } from '../../../machines/json.ts';
 import { escapeKey } from '../../../machines/json.ts';
+import type { Bytes } from '../../../machines/keys/values.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import { malformed } from '../../actors/model/errors.ts';
+import { isLeaseId } from '../../protocol/key-shapes.ts';
 import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
 
 /** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
@@ -76,6 +78,26 @@ export function parseQuery<const Name extends string>(
     if (typeof value !== 'string') throw malformed(`${name} is given twice`);
   }
   return query as never;
+}
+
+/** Returns the bytes of a query parameter, which need not be UTF-8. They are empty if the parameter is absent. */
+export function parseKeyParameter({ url }: FastifyRequest, name: string): Bytes {
+  const decode = (text: string) =>
+    text
+      .replaceAll('+', ' ')
+      .replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)));
+  const pairs = url
+    .slice(url.indexOf('?') + 1)
+    .split('&')
+    .map(decode);
+  return pairs.find((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+}
+
+export function parseLeaseId(text: string): string {
+  if (isLeaseId(text)) return text;
+  throw malformed(
+    `the lease is ${JSON.stringify(text)}; it must be the decimal id that POST /leases has returned`,
+  );
 }
 
 /** Parses a log index from a header or a query parameter; null if it is absent. */

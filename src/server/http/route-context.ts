@@ -50,7 +50,7 @@ export type Backend = {
 
 export type OpenBackend = (streams: {
   readonly timers: Timers;
-  /** The size of the in-memory buffer of recent changes, from which a watch resumes after its client reconnects. */
+  /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
   readonly historyBytes: number;
   readonly keepAliveMs: number;
 }) => Backend;

@@ -54,6 +54,12 @@ export function parseCondition({ headers }: FastifyRequest): number | null {
   return version;
 }
 
+/** Refuses `If-Match` and `If-None-Match` for a request that has no ETag. Ignoring them would drop a condition. */
+export function refuseConditions({ headers }: FastifyRequest): void {
+  if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined)
+    throw malformed('If-Match and If-None-Match are for one key; use the comparisons of POST /txn');
+}
+
 /**
  * Sets the headers of a paginated response, and returns its JSON body.
  * @param more extra fields for the body
@@ -82,6 +88,13 @@ export function parsePage(request: FastifyRequest): {
   return { limit, after: after || null };
 }
 
+/** Parses the position after which a stream begins; null if the request names none. */
+export function parseSince({ headers, query }: FastifyRequest): Cursor | null {
+  return (
+    parseCursor(headers['last-event-id'], 'Last-Event-ID') ?? parseCursor((query as Query).since, 'since')
+  );
+}
+
 /**
  * Streams changes as server-sent events. The stream starts after the index in the `Last-Event-ID` header or the `since`
  * parameter. Without either, it sends only new changes.
@@ -92,10 +105,7 @@ export async function watch(
   reply: FastifyReply,
   prepare: (since: Cursor | null) => Promise<PreparedStream>,
 ): Promise<FastifyReply> {
-  const { since } = request.query as Query;
-  const { index, open, cursorOf } = await prepare(
-    parseCursor(request.headers['last-event-id'], 'Last-Event-ID') ?? parseCursor(since, 'since'),
-  );
+  const { index, open, cursorOf } = await prepare(parseSince(request));
   const sink = beginEvents(routes, reply, { 'actorum-index': index });
   if (sink !== null) open(asEvents(sink, cursorOf));
   return reply;

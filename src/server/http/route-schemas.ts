@@ -6,6 +6,7 @@ import {
   type Repair,
   STATUSES,
 } from '../../../machines/durable/requests.ts';
+import { OPERATORS } from '../../../machines/keys/transactions.ts';
 import { FILTER_NAMES, FILTERS, type FilterName } from '../../protocol/actor-lists.ts';
 
 /**
@@ -55,6 +56,8 @@ export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
   limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
   after: ['The `next` of the previous page', TEXT],
+  at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
+  lease: ['The id of a lease whose end deletes the key', TEXT],
   since: ['A stream or a wait begins after this index or cursor', CURSOR],
   tag: ['A tag of an active state', TEXT],
   wait: [
@@ -75,7 +78,7 @@ type Parameter = keyof typeof PARAMETERS;
 /** The query parameters that each route accepts. Any other parameter is rejected with 400. */
 export const QUERIES = {
   key: ['since'],
-  keys: ['prefix', 'limit', 'after', 'since'],
+  keys: ['prefix', 'limit', 'after', 'at', 'since'],
   conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
@@ -110,6 +113,13 @@ const UNDELIVERED = {
   undelivered: listOf(fields({ from: TEXT, event: named('Event') })),
   undeliveredCount: INDEX,
 };
+
+const KEYS = { key: TEXT, prefix: TEXT };
+const KEY_STATE = { value: ANY, index: INDEX, created: INDEX, version: INDEX, lease: orNull(TEXT) };
+const STEPS = listOf(
+  fields({ type: { enum: ['get', 'put', 'delete'] } }, { ...KEYS, value: ANY, lease: TEXT, limit: INDEX }),
+);
+const LEASE = { id: TEXT, ttlMs: INDEX, index: INDEX };
 
 export const COMPONENTS = {
   Event: fields({ type: TEXT }),
@@ -309,8 +319,68 @@ export const OPERATIONS: Operations = {
       media: EVENTS,
     },
   ],
-  'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers: CHANGE, body: ANY, answer: WRITTEN }],
+  'PUT /kv/*': [
+    { id: 'putKey', summary: 'Writes a key', query: ['lease'], headers: CHANGE, body: ANY, answer: WRITTEN },
+  ],
   'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers: CHANGE, answer: WRITTEN }],
+  'DELETE /kv': [
+    {
+      id: 'deletePrefix',
+      summary: 'Deletes all keys with a prefix at one index',
+      query: ['prefix'],
+      headers: ['Idempotency-Key'],
+      answer: fields({ deleted: INDEX, index: INDEX }),
+    },
+  ],
+  'POST /txn': [
+    {
+      id: 'transact',
+      summary: 'Compares keys, and then reads, writes and deletes atomically',
+      headers: ['Idempotency-Key', ...READ],
+      body: fields(
+        {},
+        {
+          compare: listOf(fields({}, { ...KEYS, ...KEY_STATE, operator: { enum: OPERATORS } })),
+          success: STEPS,
+          failure: STEPS,
+        },
+      ),
+      answer: fields({
+        succeeded: FLAG,
+        results: listOf(
+          fields({}, { items: listOf(fields({ key: TEXT, ...KEY_STATE })), count: INDEX, deleted: INDEX }),
+        ),
+        index: INDEX,
+      }),
+    },
+  ],
+  'POST /leases': [
+    {
+      id: 'grantLease',
+      summary: 'Grants a lease',
+      headers: ['Idempotency-Key'],
+      body: fields({ ttlMs: INDEX }),
+      answer: fields(LEASE),
+    },
+  ],
+  'GET /leases/:id': [
+    {
+      id: 'getLease',
+      summary: 'The remaining time and the keys of a lease',
+      answer: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES }),
+    },
+  ],
+  'POST /leases/:id/renew': [
+    { id: 'renewLease', summary: 'Starts the TTL of a lease again', answer: fields(LEASE) },
+  ],
+  'DELETE /leases/:id': [
+    {
+      id: 'revokeLease',
+      summary: 'Ends a lease, and deletes its keys',
+      headers: ['Idempotency-Key'],
+      answer: WRITTEN,
+    },
+  ],
   'GET /kv': [
     {
       id: 'listKeys',

@@ -1,58 +1,66 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { toJson } from '../../../machines/json.ts';
 import {
+  type Bytes,
+  type KeyRange,
+  rangeOfKey,
+  rangeOfPrefix,
+  viewOf,
+} from '../../../machines/keys/values.ts';
+import {
   type ClientOperation,
   type DeleteOperation,
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
-import { type PreparedStream, takePage } from '../../actors/actor-service.ts';
+import { takePage } from '../../actors/actor-service.ts';
 import {
   changesGone,
   type HttpError,
   notSupported,
   operationFailed,
   preconditionFailed,
-  unavailable,
 } from '../../actors/model/errors.ts';
-import { scopeToTarget } from '../../protocol/idempotency.ts';
-import { RESTORING } from '../../replica/raft/backup.ts';
-import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
+import { bytesToText, textToBytes } from '../../protocol/key-bytes.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
-import type { ChangeStreams, Watched } from '../http/change-streams.ts';
 import {
   etag,
   parseEtags,
-  parseIdempotencyHeaders,
   parseIndex,
   parseJsonBody,
   parseKey,
+  parseKeyParameter,
+  parseLeaseId,
   parseQuery,
-  scopeNumberedKey,
   wantsEvents,
 } from '../http/headers.ts';
+import type { KeyStreams } from '../http/key-streams.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import {
+  beginEvents,
   ENVELOPE_BYTES,
   failure,
   formatPage,
   parseCondition,
   parsePage,
-  watch,
+  parseSince,
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import { awaitReadable, awaitStreamStart, commit } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
+import { deletePrefix } from './transaction-routes.ts';
 
 /** The `/kv` routes of the Raft store, which read, write, list and watch keys. */
 
 const PREFIX = '/kv/';
-/** How long a request waits for this node to apply the log index that it needs. After that, it gets 503. */
-export const CATCH_UP_MS = 5_000;
 
-export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: ChangeStreams): void {
-  const follow = (request: FastifyRequest, reply: FastifyReply, watched: Watched) =>
-    watch(routes, request, reply, (since) => prepareStream(node, streams, watched, since?.index ?? null));
+export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: KeyStreams): void {
+  const follow = async (request: FastifyRequest, reply: FastifyReply, range: KeyRange) => {
+    const index = await awaitStreamStart(node, parseSince(request)?.index ?? null);
+    streams.open(range, index, () => beginEvents(routes, reply, { 'actorum-index': index }));
+    return reply;
+  };
 
   /** Authorizes the request with the application's `authorize` hook, if one applies, and then calls `run`. */
   const allowed = <T>(
@@ -68,27 +76,45 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ch
     allowed(request, 'kv.write', op.key as string, (isChecked) =>
       change(node, op, request, reply, isChecked),
     );
+  const attach = async (op: WriteOperation, lease: string, request: FastifyRequest, reply: FastifyReply) => {
+    await routes.bindHook(request)?.({ action: 'lease.use', lease });
+    return write({ ...op, lease }, request, reply);
+  };
 
   addClientResource(routes, `${PREFIX}*`, {
     GET: (request, reply) => {
       const key = parseKey(request, PREFIX);
       parseQuery(request, QUERIES.key);
       return allowed(request, 'kv.read', key, () =>
-        wantsEvents(request) ? follow(request, reply, { key }) : read(node, key, request, reply),
+        wantsEvents(request)
+          ? follow(request, reply, rangeOfKey(textToBytes(key)))
+          : read(node, key, request, reply),
       );
     },
-    PUT: (request, reply) =>
-      write({ type: 'write', key: parseKey(request, PREFIX), value: parseJsonBody(request) }, request, reply),
-    DELETE: (request, reply) => write({ type: 'delete', key: parseKey(request, PREFIX) }, request, reply),
+    PUT: (request, reply) => {
+      const op = { type: 'write', key: parseKey(request, PREFIX), value: parseJsonBody(request) } as const;
+      const { lease } = parseQuery(request, ['lease']);
+      return lease === undefined
+        ? write(op, request, reply)
+        : attach(op, parseLeaseId(lease), request, reply);
+    },
+    DELETE: (request, reply) => {
+      parseQuery(request, []);
+      return write({ type: 'delete', key: parseKey(request, PREFIX) }, request, reply);
+    },
   });
 
   addClientResource(routes, '/kv', {
     GET: (request, reply) => {
-      const { prefix = '' } = parseQuery(request, QUERIES.keys);
-      return allowed(request, 'kv.list', prefix, () =>
-        wantsEvents(request) ? follow(request, reply, { prefix }) : list(node, prefix, request, reply),
+      parseQuery(request, QUERIES.keys);
+      const prefix = parseKeyParameter(request, 'prefix');
+      return allowed(request, 'kv.list', bytesToText(prefix), () =>
+        wantsEvents(request)
+          ? follow(request, reply, rangeOfPrefix(prefix))
+          : list(node, prefix, request, reply),
       );
     },
+    DELETE: (request, reply) => deletePrefix(routes, node, request, reply),
   });
 
   addRegisterRoute(routes, (key) => describeRegister(node, key));
@@ -144,23 +170,8 @@ async function change(
 ): Promise<string> {
   if (request.headers['actorum-context'] !== undefined)
     throw notSupported('Actorum-Context is for --workload lww-kv --mode vv; the Raft store takes If-Match');
-  const ifIndex = parseCondition(request);
-  const idempotencyKey = parseIdempotencyHeaders(request);
-  parseQuery(request, []);
-  const length = typeof request.body === 'string' ? request.body.length : 0;
-  const { outcome, index } = await node.request(
-    withConditions(
-      op,
-      ifIndex,
-      idempotencyKey &&
-        scopeToTarget(
-          isChecked ? scopeNumberedKey(PREFIX + op.key, idempotencyKey) : idempotencyKey,
-          PREFIX + op.key,
-        ),
-    ),
-    length + ENVELOPE_BYTES,
-  );
-  if (index === null || outcome.type === 'error') throw failure(outcome);
+  withConditions(op, parseCondition(request), null);
+  const { index } = await commit(node, op, request, PREFIX + op.key, isChecked);
   reply.header('actorum-index', index).type('application/json; charset=utf-8');
   if (op.type === 'write') reply.header('etag', etag(index));
   return toJson({ index });
@@ -169,80 +180,34 @@ async function change(
 /** Responds with one page of the keys that start with `prefix`. Waits for this node to catch up, then reads locally. */
 async function list(
   node: ServedNode,
-  prefix: string,
+  prefix: Bytes,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
-  const { limit, after } = parsePage(request);
-  await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
+  const { limit } = parsePage(request);
+  const after = parseKeyParameter(request, 'after');
+  const at = parseIndex(parseQuery(request, QUERIES.keys).at, 'at');
+  const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
+  await awaitReadable(node, at === null ? seen : Math.max(at, seen ?? 0));
+  const { revision } = node.status();
+  if (at !== null && at < node.keys.history.oldestReadable) throw changesGone(at);
+  const range = { ...rangeOfPrefix(prefix), from: after < prefix ? prefix : `${after}\0` };
   function* texts() {
-    for (const { key, value, index } of node.list(prefix, after, limit + 1))
-      yield { key, text: toJson({ key, value, index }) };
+    for (const item of node.keys.scan(range, at ?? revision)) {
+      const key = bytesToText(item.key);
+      yield { key, text: toJson({ key, value: viewOf(item), index: item.written }) };
+    }
   }
   const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
   const next = hasMore ? items.at(-1)?.key : null;
-  return reply.send(
-    formatPage(
-      reply,
-      items.map(({ text }) => text),
-      next,
-      node.status().revision,
-    ),
+  const page = formatPage(
+    reply,
+    items.map(({ text }) => text),
+    next,
+    at ?? revision,
   );
-}
-
-/**
- * Prepares a stream of the changes after index `after`, or of all future changes if `after` is null.
- * @see ActorService.watch
- */
-export async function prepareStream(
-  node: ServedNode,
-  streams: ChangeStreams,
-  watched: Watched,
-  after: number | null,
-): Promise<PreparedStream> {
-  // Do a linearizable read first, which fails if this node is partitioned from the cluster. Otherwise such a node would
-  // open a stream that never delivers a change or an error.
-  const latest = await awaitReadable(node, null);
-  const index = after ?? latest;
-  await catchUp(node, index);
-  if (streams.isClosed) throw unavailable('this node is shutting down');
-  if (after !== null && !streams.reachesBack(watched, index)) throw changesGone(index);
-  return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, watched, index)) };
-}
-
-/**
- * Waits until a request may read this node's own state. Every route calls it before such a read.
- * @param seen the token of the client's session, or null for a linearizable read
- * @returns the index that the node had to reach
- * @throws HttpError 503 if the client should ask another node, or ask again later
- */
-export async function awaitReadable(node: ServedNode, seen: number | null): Promise<number> {
-  const { readObstacle } = node.status();
-  // These can last long, and another node answers a session at once.
-  if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
-    throw unavailable(`${node.id} ${READ_REFUSALS[readObstacle]}`);
-  const needsLeader = seen === null || readObstacle === 'starting';
-  const index = Math.max(seen ?? 0, needsLeader ? await latestIndex(node) : 0);
-  await catchUp(node, index);
-  return index;
-}
-
-/** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */
-async function latestIndex(node: ServedNode): Promise<number> {
-  const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
-  if (index === null || outcome.type === 'error') throw failure(outcome);
-  return index;
-}
-
-/**
- * Waits until this node has applied the log up to `index`.
- * @throws HttpError 503 on timeout, or while a backup is being restored
- */
-async function catchUp(node: ServedNode, index: number): Promise<void> {
-  if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
-    throw unavailable(`this node has not reached index ${index} yet`);
-  if (node.status().isRestoring) throw failure(RESTORING);
+  // The token of a session never goes back, also for a page of the past.
+  return reply.header('actorum-index', revision).send(page);
 }
 
 function includes(versions: readonly number[] | '*', written: number): boolean {

@@ -184,7 +184,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
   }
   const writes = new Writes();
   for (const record of op.records as readonly BackupRecord[]) {
-    if ('key' in record)
+    if ('key' in record || 'lease' in record)
       return refused(
         'the backup has keys, and PostgreSQL holds only actors; add --without-keys to leave them out',
       );

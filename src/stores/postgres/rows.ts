@@ -206,7 +206,7 @@ export class Writes {
   }
 
   /** Adds the rows needed to restore one backup record. */
-  load(record: Exclude<BackupRecord, { key: unknown }>): void {
+  load(record: Exclude<BackupRecord, { key: unknown } | { lease: string }>): void {
     if ('actor' in record) {
       const { actor: name, index, since, steps } = record;
       const row = decodeRow(record.row);

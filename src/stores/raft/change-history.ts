@@ -1,22 +1,21 @@
-import { type Json, type JsonText, toJson } from '../../../machines/json.ts';
+import type { JsonText } from '../../../machines/json.ts';
 
-/** A committed write or deletion of a key. `value` is undefined for a deletion. */
+/** A committed step or deletion of the actor with the name `key`. */
 export type Change = {
   readonly key: string;
   readonly index: number;
-  readonly value: Json | undefined;
-  /** The value, already JSON-encoded. If set, it is used instead of `value`. */
-  readonly text?: JsonText | DeferredText;
+  /** The snapshot that its streams get. */
+  readonly text: JsonText | DeferredText;
 };
 
 /** A long text that is built only when a stream needs it. `length` also covers what it holds until then. */
 export type DeferredText = { readonly length: number; build(): JsonText };
 
-/** A write or deletion as stored in `ChangeHistory`. `value` is the JSON-encoded value, or null for a deletion. */
+/** A change as stored in `ChangeHistory`. */
 export type RecordedChange = {
   readonly index: number;
   readonly key: string;
-  readonly value: JsonText | null;
+  readonly value: JsonText;
 };
 
 /** A change whose value is built again at each read, so that the history does not hold it. */
@@ -53,7 +52,7 @@ type Block = {
 };
 
 /**
- * A size-limited buffer of recent writes and deletions, in log order. Clients that watch keys use it to catch up after
+ * A size-limited buffer of actors' recent changes, in log order. Their streams use it to catch up after
  * reconnecting. When the buffer is full, the oldest entries are evicted.
  */
 export class ChangeHistory {
@@ -83,13 +82,12 @@ export class ChangeHistory {
     return this.#latest;
   }
 
-  add({ index, key, value, text }: Change): RecordedChange {
-    const given = text ?? (value === undefined ? null : toJson(value satisfies Json));
-    const isDeferred = typeof given === 'object' && given !== null;
-    const entry = isDeferred ? new DeferredChange(index, key, given) : { index, key, value: given };
+  add({ index, key, text }: Change): RecordedChange {
+    const entry =
+      typeof text === 'object' ? new DeferredChange(index, key, text) : { index, key, value: text };
     this.#open.push(entry);
     this.#latest = index;
-    this.#openBytes += ENTRY_BYTES + key.length + (given?.length ?? 0);
+    this.#openBytes += ENTRY_BYTES + key.length + text.length;
     if (this.#openBytes >= this.#limitBytes / BLOCKS) this.#closeBlock();
     return entry;
   }
@@ -126,7 +124,7 @@ export class ChangeHistory {
 
 function unpack(changes: Block['changes']): readonly RecordedChange[] {
   if (typeof changes !== 'string') return changes;
-  return (JSON.parse(changes) as [number, string, JsonText | null][]).map(([index, key, value]) => ({
+  return (JSON.parse(changes) as [number, string, JsonText][]).map(([index, key, value]) => ({
     index,
     key,
     value,

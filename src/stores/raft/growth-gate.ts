@@ -1,4 +1,5 @@
 import { isRequestType, REQUESTS } from '../../../machines/durable/requests.ts';
+import { listSteps } from '../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../machines/operations.ts';
 import type { Snapshots } from '../../../machines/raft/context.ts';
 import type { Answer } from '../../actors/actor-service.ts';
@@ -28,6 +29,8 @@ type Waiting = {
 /** Whether an operation can increase the size of the stored data. */
 export function canGrow(op: ClientOperation): boolean {
   if (isRequestType(op.type)) return REQUESTS[op.type].canGrow;
+  if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'put');
+  if (op.type === 'lease') return op.action === 'grant';
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }
 
@@ -88,7 +91,10 @@ export class GrowthGate {
       const text = fullest && refusalOf(fullest, monotonicMs() - sinceMs);
       if (text !== null) {
         this.#waiting.shift();
-        done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
+        done({
+          outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'diskFull' },
+          index: null,
+        });
         continue;
       }
       if (fullest !== null && this.#mustWait(bytes, fullest.disk.roomBytes))

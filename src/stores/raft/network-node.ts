@@ -59,6 +59,8 @@ type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
  */
 const REQUEST_MS = 5000;
 const POLL_MS = 50;
+/** A history of keys up to this size stays even on a full disk. */
+const KEPT_HISTORY_BYTES = 256 * 1024;
 /**
  * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while a large message is
  * in transit. After that, the timer fires anyway.
@@ -151,7 +153,19 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#watchHealth();
       this.#health.tick();
       this.#compactor?.tick();
+      this.#freeHistory();
     });
+  }
+
+  /** Drops the history of keys when it takes more space than a member has left. It holds the deleted values, too. */
+  #freeHistory(): void {
+    const roomBytes = this.#health.fullestDisk()?.disk.roomBytes ?? Number.POSITIVE_INFINITY;
+    if (this.status().role === 'leader' && this.keys.history.bytes > Math.max(roomBytes, KEPT_HISTORY_BYTES))
+      void this.#dropHistory();
+  }
+
+  #dropHistory(): Promise<Answer> {
+    return this.request({ type: 'compact', revision: 'all' }, 0);
   }
 
   health(): ClusterHealth {
@@ -168,9 +182,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   async compact(): Promise<Compaction> {
     if (this.#compactor === null) throw notSupported('this node has no data directory');
-    // Append a harmless log entry to force a new checkpoint. Only that truncates log that was kept for a follower.
-    const { minute } = this.replica.state.idempotency.clock;
-    const { index } = await this.request({ type: 'forget', minute }, 0);
+    // The entry also forces a new checkpoint. Only that truncates log that was kept for a follower.
+    const { index } = await this.#dropHistory();
     if (index !== null) await this.reaches(index, REQUEST_MS);
     return this.#compactor.compact();
   }

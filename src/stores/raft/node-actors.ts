@@ -175,7 +175,7 @@ function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, i
     viewDelta === undefined
       ? answerText(index, view, emitted)
       : deferAnswer(index, viewDelta, view.length, emitted);
-  return { key: name, index, value: null, text };
+  return { key: name, index, text };
 }
 
 /** Streams buffer every step, and few are read. So the buffer shares the base instead of holding a copy of the view. */

@@ -1,4 +1,4 @@
-import { filter, map, type Observable, Subject } from 'rxjs';
+import { map, type Observable, Subject } from 'rxjs';
 import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOperation, ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
@@ -13,20 +13,19 @@ import type { Notice } from '../../protocol/notice.ts';
 import { Member } from '../../replica/member.ts';
 import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../../replica/raft/backup.ts';
 import { SWEPT_CLIENTS } from '../../replica/raft/idempotency.ts';
-import { keyOf, nameOfKey, STRING_KEYS, sortable } from '../../replica/raft/key-registers.ts';
+import { HISTORY_BYTES } from '../../replica/raft/keys/history.ts';
+import type { KeyStore } from '../../replica/raft/keys/key-store.ts';
 import { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type FrozenItems, unlessDamaged } from '../../replica/raft/state-items.ts';
-import type { RegisterChange } from '../../replica/raft/state-machine.ts';
-import type { RegisterItem } from '../../replica/register-type.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import type { Change } from './change-history.ts';
 import { ClockSkew } from './clock-skew.ts';
+import { LeaseTimer } from './lease-timer.ts';
 import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
-import type { NodeStatus, StoredItem } from './served-node.ts';
+import type { NodeStatus } from './served-node.ts';
 import { StepDown } from './step-down.ts';
 
 /**
@@ -52,6 +51,8 @@ const MINUTE_MS = 60 * 1000;
 /** How often the leader checks for expired idempotency records. */
 const EXPIRY_MS = 10_000;
 const SWEEP_MS = 10;
+/** About the size of the entry that ends a lease. */
+const EXPIRY_BYTES = 200;
 /**
  * At shutdown, the maximum time that a leader waits for pending actor writes to commit before it transfers leadership.
  */
@@ -86,7 +87,7 @@ export class ClusterNode implements NodeCore {
   readonly replica: RaftReplica;
   readonly actors: NodeActors;
   readonly executor: OwnerHost['executor'];
-  readonly changes: Observable<Change | null>;
+  readonly keys: KeyStore;
   /** Emits the responses to the requests passed to `submit`. */
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly leaderChanges: Observable<LeaderChange>;
@@ -95,7 +96,8 @@ export class ClusterNode implements NodeCore {
   failure: string | null = null;
   readonly failures: Observable<string>;
   readonly #ports: ClusterPorts;
-  readonly #changes = new Subject<RegisterChange | null>();
+  /** Emits when a snapshot or a restore has replaced the state. */
+  readonly #resets = new Subject<null>();
   readonly #disk: OpenedDisk['disk'];
   readonly #member: Member;
   readonly #durable: RaftActors;
@@ -135,7 +137,14 @@ export class ClusterNode implements NodeCore {
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
-    this.#member = new Member(id, voters, storage, { ...ports, wire: { send } }, options, streams);
+    this.#member = new Member(
+      id,
+      voters,
+      storage,
+      { ...ports, wire: { send } },
+      { historyBytes: HISTORY_BYTES, ...options },
+      streams,
+    );
     const { replica } = this.#member;
     if (!(replica instanceof RaftReplica)) throw new Error('durable actors need a log');
     this.replica = replica;
@@ -166,23 +175,15 @@ export class ClusterNode implements NodeCore {
     this.leaderChanges = streams.leaderChanges.asObservable();
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
-    this.changes = this.#changes.pipe(
-      filter((change) => change === null || keyOf(change.name) !== null),
-      map(
-        (change) =>
-          change && { key: keyOf(change.name) ?? '', index: change.index, value: change.stored?.value },
-      ),
-    );
-    const snapshots = this.#changes.pipe(filter((change) => change === null));
-    this.actors = new NodeActors(types, replica.state.tables, this.#durable, snapshots);
-    replica.state.onChange = (change) => {
-      if (this.#changes.observed) emit(this.#changes, change);
-    };
+    this.keys = replica.state.keys;
+    this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
+    const leaseTimer = new LeaseTimer(replica, ports, (op) => this.ask(op, EXPIRY_BYTES, () => {}));
     this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
       const [before, restore] = [this.#restore, replica.state.restoreStatus];
-      if (entries.length === 0 || restore.floor !== before.floor) emit(this.#changes, null);
+      if (entries.length === 0 || restore.floor !== before.floor) emit(this.#resets, null);
       if (restore !== before) this.#watchRestore();
+      leaseTimer.update();
       if (this.#linger === 'on') this.#endTurnSoon();
     });
     // A backup restore is aborted if it stalls for too long. Reset that timeout on a leader change, because the
@@ -242,25 +243,6 @@ export class ClusterNode implements NodeCore {
 
   /** A no-op: this node schedules its own flushes in `#endTurnSoon`. */
   endTurn(): void {}
-
-  *list(prefix: string, after: string | null, limit: number): Iterable<StoredItem> {
-    const [start, last] = [STRING_KEYS + sortable(prefix), nameOfKey(after ?? '')];
-    const isWithin = after !== null && last.startsWith(start);
-    if (!isWithin && last > start) return;
-    let left = limit;
-    for (const [name, [index, value]] of this.replica.state.items.scan<RegisterItem>(
-      start,
-      isWithin ? last.slice(start.length) : null,
-    )) {
-      if (left-- === 0) return;
-      yield { key: keyOf(name) as string, index, value };
-    }
-  }
-
-  get(key: string): StoredItem | null {
-    const stored = this.replica.state.register(nameOfKey(key));
-    return stored === undefined ? null : { key, index: stored.written, value: stored.value };
-  }
 
   snapshot(): { readonly index: number; readonly items: FrozenItems } {
     const { idempotency, items, appliedIndex, revision } = this.replica.state;
@@ -347,7 +329,7 @@ export class ClusterNode implements NodeCore {
     this.#durable.close();
     this.failure ??= 'it has stopped';
     this.#refuseWaiting();
-    this.#changes.complete();
+    this.#resets.complete();
     this.#durable.commits.complete();
   }
 

@@ -1,29 +1,18 @@
 import type { Observable } from 'rxjs';
-import type { Json } from '../../../machines/json.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { Notice } from '../../protocol/notice.ts';
+import type { KeyStore } from '../../replica/raft/keys/key-store.ts';
 import type { ReadObstacle } from '../../replica/raft/read-gate.ts';
 import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
-import type { Change } from './change-history.ts';
 import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';
 import type { NodeActors } from './node-actors.ts';
-
-/**
- * An entry in the key-value store. Keys written over HTTP are strings; other clients may use any JSON value as a key.
- */
-export type StoredItem = {
-  readonly key: string;
-  readonly value: Json;
-  /** The log index of the latest write to this key. */
-  readonly index: number;
-};
 
 /** What a node knows about itself and its cluster. */
 export type NodeStatus = {
@@ -77,20 +66,10 @@ export type ServedNode = {
   request(op: ClientOperation, bytes: number): Promise<Answer>;
   /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
-  /**
-   * Lists keys from this node's local state, in UTF-8 order.
-   * @param after the last key of the previous page; null for the first
-   */
-  list(prefix: string, after: string | null, limit: number): Iterable<StoredItem>;
-  /** Reads a key from this node's local state; null if it does not exist. */
-  get(key: string): StoredItem | null;
+  /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */
+  readonly keys: Pick<KeyStore, 'revision' | 'history' | 'leases' | 'watches' | 'scan' | 'query'>;
   /** Returns a point-in-time view of the entire replicated state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };
-  /**
-   * Emits every committed write or deletion of a key, in log order. Emits null when a snapshot from the leader replaces
-   * the local state, which means that some writes were skipped.
-   */
-  readonly changes: Observable<Change | null>;
   readonly actors: NodeActors;
   readonly executor: Executor;
   /** How far the leader's wall clock is ahead of this node's, in milliseconds. */

@@ -35,7 +35,7 @@ export class Invariants {
   /** The terms that each node has led as the sole voter since its latest start. */
   readonly #led = new Map<string, readonly number[]>();
   /** The committed log, and its result in the registers. */
-  readonly #reference: Reference;
+  readonly reference: Reference;
   /** For each index, the node that applied it first. */
   readonly #firstBy: string[] = [];
   /** Every entry that was ever in a log, by its index: one for each term, with the term before it. */
@@ -52,11 +52,11 @@ export class Invariants {
 
   /** @param founders the members before the first entry */
   constructor(founders: Membership | null = null, handler?: WorkloadHandler) {
-    this.#reference = new Reference(founders, handler);
+    this.reference = new Reference(founders, handler);
   }
 
   get committedCount(): number {
-    return this.#reference.length;
+    return this.reference.length;
   }
 
   get termsLed(): number {
@@ -110,7 +110,7 @@ export class Invariants {
     }));
     const { checkpoint } = snapshots;
     if (checkpoint !== null && checkpoint !== known?.snapshots.checkpoint) {
-      this.#reference.checkMembership(name, checkpoint);
+      this.reference.checkMembership(name, checkpoint);
     }
     if (memberships !== known?.memberships) this.#membership.checkLog(name, memberships);
     if (isLeader && (memberships !== known?.memberships || !before?.isLeader)) {
@@ -123,7 +123,7 @@ export class Invariants {
   checkState(name: string, view: RaftView): void {
     this.check(name, view);
     this.checks += 1;
-    this.#reference.checkState(name, view.appliedIndex, view.values());
+    this.reference.checkState(name, view.appliedIndex, view.values());
   }
 
   /**
@@ -135,7 +135,7 @@ export class Invariants {
     this.checks += 1;
     const { appliedIndex, context } = view;
     const { index = 0, term = 0 } = this.#readable.get(name) ?? {};
-    const applied = this.#reference.entryAt(appliedIndex);
+    const applied = this.reference.entryAt(appliedIndex);
     const hasCaughtUp = applied !== undefined && applied.term >= term && appliedIndex >= index;
     invariant(
       hasCaughtUp && isMember(context.membership, name),
@@ -155,7 +155,7 @@ export class Invariants {
     if (isSoleVoter(membership, name)) this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
     // Entries below the base were committed when they were compacted; that is checked where the base changes.
     for (let index = Math.max(log.base.index, 1); index <= this.committedCount; index += 1) {
-      const committed = this.#reference.entryAt(index) as Entry;
+      const committed = this.reference.entryAt(index) as Entry;
       const has = index <= lastIndex(log) && termAt(log, index) === committed.term;
       // A node may know that an entry is committed before the leader of an earlier term learns that its term is over.
       invariant(
@@ -171,7 +171,7 @@ export class Invariants {
     this.longestLog = Math.max(this.longestLog, lastIndex(log) - base.index);
     if (base.index > 0 && base.index !== before?.base.index) {
       this.checks += 1;
-      const committed = this.#reference.entryAt(base.index);
+      const committed = this.reference.entryAt(base.index);
       invariant(
         committed?.term === base.term,
         'only committed entries are compacted, and every log begins at a committed entry',
@@ -216,7 +216,7 @@ export class Invariants {
     if (before === undefined || holder === undefined) {
       this.restores += 1;
       this.checks += 1;
-      this.#reference.checkState(name, appliedIndex, values());
+      this.reference.checkState(name, appliedIndex, values());
       return;
     }
     for (let index = from + 1; index <= appliedIndex; index += 1) {
@@ -226,9 +226,9 @@ export class Invariants {
   }
 
   #checkCommitted(name: string, index: number, entry: Entry): void {
-    const committed = this.#reference.entryAt(index);
+    const committed = this.reference.entryAt(index);
     if (committed === undefined) {
-      this.#reference.apply(entry);
+      this.reference.apply(entry);
       this.#firstBy.push(name);
       return;
     }

@@ -53,7 +53,7 @@ export function simulate(
 
 /** A run of Raft: see `simulate`. */
 export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
-  readonly #invariants: Invariants;
+  protected readonly invariants: Invariants;
   readonly #availability: Availability;
   readonly #catchUp = new CatchUpChecker();
 
@@ -64,7 +64,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     actors?: OwnActors,
   ) {
     super(options, observe, records, actors);
-    this.#invariants = new Invariants(membershipOf(simulatedNodes(options)), HANDLERS[options.workload]);
+    this.invariants = new Invariants(membershipOf(simulatedNodes(options)), HANDLERS[options.workload]);
     this.#availability = new Availability({
       schedule: this.schedule,
       links: this.network.links,
@@ -82,7 +82,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   }
 
   protected override stats() {
-    const { committedCount, termsLed, checks, restores, longestLog, memberships } = this.#invariants;
+    const { committedCount, termsLed, checks, restores, longestLog, memberships } = this.invariants;
     return {
       committed: committedCount,
       termsLed,
@@ -194,26 +194,25 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   /** Checks that the registers of a node hold the result of the committed log. */
   onCheckpoint(host: SimulatedHost): void {
     const { raft } = host;
-    if (raft !== null) this.#invariants.checkState(host.name, viewOf(host, raft));
+    if (raft !== null) this.invariants.checkState(host.name, viewOf(host, raft));
   }
 
   /** Checks what a node has applied for the last time before it crashes. */
   onCrash(host: SimulatedHost): void {
     const { raft } = host;
-    if (raft !== null) this.#invariants.check(host.name, viewOf(host, raft));
-    this.#invariants.forget(host.name, host.diskChecker.durableTerm);
+    if (raft !== null) this.invariants.check(host.name, viewOf(host, raft));
+    this.invariants.forget(host.name, host.diskChecker.durableTerm);
   }
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     const isLocalRead =
       step.actor.startsWith('ryw-read') && step.effects.some(({ type }) => type === 'serve');
-    if (isLocalRead && host.raft !== null)
-      this.#invariants.checkLocalRead(host.name, viewOf(host, host.raft));
+    if (isLocalRead && host.raft !== null) this.invariants.checkLocalRead(host.name, viewOf(host, host.raft));
     if (step.actor !== 'raft') return;
     const snapshot = step.snapshot as RaftSnapshot;
     const { context } = snapshot;
-    this.#invariants.check(host.name, viewOf(host, snapshot));
+    this.invariants.check(host.name, viewOf(host, snapshot));
     const before = step.before as RaftSnapshot | null;
     if (before !== null)
       this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);

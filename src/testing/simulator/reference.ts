@@ -1,11 +1,20 @@
 import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
+import type { Transaction } from '../../../machines/keys/transactions.ts';
+import type { LeaseOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
 import { nameOfKey } from '../../replica/raft/key-registers.ts';
 import { decodeRegister, type RegisterItem } from '../../replica/register-type.ts';
 import { Digest } from './digest.ts';
+
+/** A write to the register `name`, or with the value undefined its deletion. */
+export type ReferenceChange = {
+  readonly index: number;
+  readonly name: string;
+  readonly value: Json | undefined;
+};
 
 /**
  * A second implementation of the state machine, independent of the node's own. It applies the committed log of a run,
@@ -86,6 +95,15 @@ export class Reference {
     );
   }
 
+  /** Lists all changes of the committed log, in order. */
+  listChanges(): readonly ReferenceChange[] {
+    const changes: ReferenceChange[] = [];
+    const state = new ReferenceState(this.#handler);
+    state.onChange = (change) => changes.push(change);
+    for (const entry of this.#entries) state.apply(entry);
+    return changes;
+  }
+
   #valuesAt(index: number): ReadonlyMap<string, Json> {
     const state = new ReferenceState(this.#handler);
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
@@ -101,6 +119,10 @@ class ReferenceState {
   /** The names (`once`) of the changes that were applied. */
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
+  /** The index of each lease's latest renewal, and the lease of each key that has one. */
+  readonly #renewals = new Map<string, number>();
+  readonly #leases = new Map<string, string>();
+  onChange: ((change: ReferenceChange) => void) | null = null;
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
@@ -116,10 +138,12 @@ class ReferenceState {
     });
   }
 
-  apply({ op, origin, number }: Entry): void {
+  apply({ op, origin, number, term }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'call') return void this.#calls.perform(op, this.#index);
+    if (op.type === 'txn') return this.#transact(op);
+    if (op.type === 'lease') return this.#changeLease(op, term);
     // The checkers of their workloads check all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
     const key = nameOfKey(op.key);
@@ -138,11 +162,43 @@ class ReferenceState {
     this.#put(key, op.type === 'write' ? op.value : undefined);
   }
 
+  /** It knows what simulated clients send: flat transactions that compare the latest write of single keys. */
+  #transact({ compare, success, failure }: Transaction): void {
+    const holds = compare.every(
+      ({ range, operand }) => (this.values.get(nameOfKey(range.from))?.[0] ?? 0) === operand,
+    );
+    const steps = holds ? success : failure;
+    if (steps.some((step) => step.type === 'put' && step.lease !== null && !this.#renewals.has(step.lease)))
+      return;
+    for (const step of steps) {
+      if (step.type === 'delete')
+        this.#deleteAll((name) => name >= `kv/${step.range.from}` && name < `kv/${step.range.to}`);
+      if (step.type !== 'put' || step.content === 'keep') continue;
+      this.#put(nameOfKey(step.key), step.content.value);
+      if (step.lease !== null) this.#leases.set(nameOfKey(step.key), step.lease);
+    }
+  }
+
+  #changeLease(op: LeaseOperation, term: number): void {
+    const renewed = this.#renewals.get(op.id);
+    if (op.action === (renewed === undefined ? 'grant' : 'renew')) this.#renewals.set(op.id, this.#index);
+    const expires = op.action === 'expire' && op.renewed === renewed && op.term === term;
+    if (!expires && op.action !== 'revoke') return;
+    this.#renewals.delete(op.id);
+    this.#deleteAll((name) => this.#leases.get(name) === op.id);
+  }
+
+  #deleteAll(isDeleted: (name: string) => boolean): void {
+    for (const name of [...this.values.keys()].filter(isDeleted).sort()) this.#put(name, undefined);
+  }
+
   /** @param value undefined deletes the key */
   #put(key: string, value: Json | undefined): void {
     const before = this.values.get(key);
     if (before !== undefined) this.digest ^= hashOf(key, before);
     this.values.delete(key);
+    this.#leases.delete(key);
+    this.onChange?.({ index: this.#index, name: key, value });
     if (value === undefined) return;
     this.digest ^= hashOf(key, [this.#index, value]);
     this.values.set(key, [this.#index, value]);

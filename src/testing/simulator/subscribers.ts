@@ -1,6 +1,6 @@
 import { type Json, withoutTypes } from '../../../machines/json.ts';
 import type { ReplicatedState } from '../../replica/raft/state-machine.ts';
-import { actorSource, asEvents, ChangeStreams, type EventSink } from '../../server/http/change-streams.ts';
+import { asEvents, ChangeStreams, type EventSink } from '../../server/http/change-streams.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Watched } from '../scenario/checker.ts';
@@ -62,13 +62,12 @@ export class Subscribers {
     const node = host.node?.core;
     if (!(node instanceof ClusterNode) || node.failure !== null) return;
     const { state } = node.replica;
-    const streams = new ChangeStreams(actorSource(node), {
+    const streams = new ChangeStreams(node, {
       timers: simulatedTimers(this.#schedule, (run) =>
         host.incarnation === incarnation ? run() : undefined,
       ),
       historyBytes: 1024 * 1024,
       keepAliveMs: 1000,
-      formatData: ({ value }) => value ?? 'null',
     });
     this.#servers.set(host, { incarnation, streams, state });
   }
@@ -102,7 +101,7 @@ export class Subscribers {
         : [],
     );
     if (running.length === 0) return;
-    const able = running.filter(({ streams }) => streams.reachesBack(one, one.through));
+    const able = running.filter(({ streams }) => streams.reachesBack(one.key, one.through));
     const { streams, state: registers } = this.#prng.pick(able.length === 0 ? running : able);
     if (able.length === 0) {
       this.gaps += 1;
@@ -111,7 +110,7 @@ export class Subscribers {
     }
     this.connections += 1;
     one.connection = new Connection();
-    streams.open(asEvents(one.connection), one, one.through);
+    streams.open(asEvents(one.connection), one.key, one.through);
   }
 
   #close({ key, after, through, snapshots, connection }: Subscriber): void {

@@ -5,6 +5,7 @@ import { executorTests } from './executor.model.ts';
 import { gSetTests } from './g-set.model.ts';
 import { gossipTests } from './gossip.model.ts';
 import { kafkaLogTests } from './kafka-log.model.ts';
+import { leaseTests } from './lease.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
 import { ownershipTests } from './ownership.model.ts';
@@ -26,6 +27,7 @@ export const MODELS: readonly ChartTests[] = [
   requestTests,
   maelstromIoTests,
   registerTests,
+  leaseTests,
   lwwTests,
   siblingsTests,
   sessionTests,

@@ -15,6 +15,7 @@ function* operations(values: readonly Json[]): Iterable<RegisterEvent> {
   yield { type: 'delete', key: 'x' };
   for (const value of values) {
     yield { type: 'write', key: 'x', value };
+    yield { type: 'write', key: 'x', value, lease: '7' };
     for (const ifIndex of [0, 1, 2]) yield { type: 'write', key: 'x', value, ifIndex };
     for (const createIfNotExists of [true, false]) {
       yield { type: 'cas', key: 'x', from: value, to: 1, createIfNotExists };
@@ -61,8 +62,14 @@ export function operate(store: Map<string, Json>, event: RegisterEvent): Registe
 /** Every operation has exactly one answer, the same as that of the map. */
 const reference: Reference<Machine> = () => {
   const store = new Map<string, Json>();
+  let metadata = { created: 0, version: 0, lease: null as string | null };
   return ({ event, after, effects }) => {
     const expected = operate(store, event);
+    if (expected.type === 'delete_ok') metadata = { created: 0, version: 0, lease: null };
+    if (expected.type === 'write_ok' || expected.type === 'cas_ok')
+      metadata = { created: 1, version: metadata.version + 1, lease: 'lease' in event ? '7' : null };
+    const { created, version, lease } = after.context;
+    assert.deepEqual({ created, version, lease }, metadata);
     const answers = effects.map(({ outcome }) =>
       outcome.type === 'error' ? { ...outcome, text: '' } : outcome,
     );

@@ -118,8 +118,6 @@ describe('the registers', () => {
         const registers = new ReplicatedState();
         const reference = new Reference();
         const applied = new Set<string>();
-        const changed = new Map<string, Json | undefined>();
-        registers.onChange = ({ name, stored }) => changed.set(name, stored?.value);
         for (const [i, entry] of log.entries()) {
           const results = registers.apply(i + 1, [entry]);
           const { op, origin, number } = entry;
@@ -138,8 +136,6 @@ describe('the registers', () => {
           expect(registers.serve(op.key)).toEqual({ type: 'read_ok', ...expected });
         }
         expect(registers.values()).toEqual(reference.store);
-        const left = [...changed].filter(([, value]) => value !== undefined);
-        expect(new Map(left)).toEqual(new Map([...reference.store].map(([key, [, value]]) => [key, value])));
       }),
     );
   });

@@ -182,6 +182,12 @@ function attacksOn(id: string): { readonly [route: string]: readonly Call[] } {
     'GET /actors/:type': queries.map((query) => ['GET', `/actors/account?${query}`]),
     'POST /actors/:type': actions.map((body) => ['POST', '/actors/account?all=true&limit=1', body]),
     'POST /actors': [['POST', '/actors', { actors: [{ type: 'account', id, since: 0 }] }]],
+    'DELETE /kv': [['DELETE', `/kv?prefix=${id[0]}`]],
+    'POST /txn': ['get', 'delete'].flatMap((type) =>
+      [{ key: id }, { prefix: id[0] }].map(
+        (keys): Call => ['POST', '/txn', { success: [{ type, ...keys }] }],
+      ),
+    ),
     'GET /kv': [
       ['GET', '/kv'],
       ['GET', `/kv?prefix=${id[0]}&since=0`, undefined, STREAM],
@@ -216,7 +222,10 @@ describe.each([
     expect(routes).toEqual(expect.arrayContaining([...Object.keys(attacks), 'GET /backup', 'GET /trace']));
     for (const { method, url } of serving.routes) {
       const route = `${method} ${url}`;
-      const filled = url.replace(':type', 'account').replace(/:\w+|\*/g, id);
+      const filled = url
+        .replace(':type', 'account')
+        .replace('/leases/:id', '/leases/7')
+        .replace(/:\w+|\*/g, id);
       // A route without attacks must refuse the user altogether.
       for (const call of attacks[route] ?? [[method, filled, method === 'GET' ? undefined : {}] as const]) {
         const { status, text, headers } = await ask('bob', call);

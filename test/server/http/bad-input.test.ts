@@ -81,7 +81,7 @@ describe('the HTTP interface under bad input', () => {
     }
     expect(await ask('/kv/a', 'POST')).toMatchObject({ status: 405, allow: 'GET, PUT, DELETE, HEAD' });
     expect(await ask('/kv/a', 'OPTIONS')).toMatchObject({ status: 405, body: { code: 10, applied: false } });
-    expect(await ask('/kv', 'DELETE')).toMatchObject({ status: 405, allow: 'GET, HEAD' });
+    expect(await ask('/kv', 'PUT')).toMatchObject({ status: 405, allow: 'GET, DELETE, HEAD' });
     expect(await ask('/health', 'POST')).toMatchObject({ status: 405 });
   });
 

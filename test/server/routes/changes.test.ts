@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { MemoryNode } from '../memory-node.ts';
 import { startServer, type TestServer } from '../test-server.ts';
 import { Watcher } from '../watcher.ts';
 
@@ -72,7 +73,7 @@ describe('watching keys', () => {
   });
 
   it('answers 410 when changes may be missing, and only then', async () => {
-    server = await startServer({ limits: { historyBytes: 1000 } });
+    server = await startServer({}, new MemoryNode(1000));
     const early = server.node.write('quiet', 1);
     for (let count = 0; count < 100; count += 1) server.node.write('busy', count);
     expect((await watch('/kv/busy', String(early))).status).toBe(410);
@@ -86,21 +87,21 @@ describe('watching keys', () => {
     expect((await watch('/kv/missing', String(early))).status).toBe(410);
   });
 
-  it('ends all streams when a snapshot has replaced the state, and does not resume across it', async () => {
+  it('ends all streams when a restore has replaced the state, and does not resume across it', async () => {
     server = await startServer();
     const watcher = await watch('/kv/a');
     const seen = server.node.write('a', 1);
     await watcher.until(() => watcher.events.length === 1);
     server.node.index += 100;
-    server.node.items.set('a', { key: 'a', value: 2, index: seen + 50 });
-    server.node.changes.next(null);
+    server.node.state = { restoredAt: server.node.index };
+    server.node.keys.restartHistory(server.node.index);
     await watcher.ended;
     expect((await watch('/kv/a', String(seen))).status).toBe(410);
     expect((await watch('/kv/a', String(server.node.index))).status).toBe(200);
   });
 
   it('moves the position of a quiet watcher forward, so that it can resume later', async () => {
-    server = await startServer({ limits: { keepAliveMs: 1, historyBytes: 1000 } });
+    server = await startServer({ limits: { keepAliveMs: 1 } }, new MemoryNode(1000));
     const watcher = await watch('/kv/missing');
     for (let count = 0; count < 100; count += 1) server.node.write('busy', count);
     await watcher.until(() => watcher.lastId === String(server.node.index));
@@ -138,7 +139,7 @@ describe('watching keys', () => {
   });
 
   it('buffers no more than the history for a client that stops reading, then disconnects it', async () => {
-    server = await startServer({ limits: { keepAliveMs: 20, historyBytes: 4_000_000 } });
+    server = await startServer({ limits: { keepAliveMs: 20 } }, new MemoryNode(4_000_000));
     const abort = new AbortController();
     const response = await fetch(`${server.url}/kv/a?since=0`, {
       headers: { accept: 'text/event-stream' },

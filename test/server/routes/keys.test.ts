@@ -67,7 +67,7 @@ describe('/kv', () => {
     'é'.repeat(512),
   ])('keeps the key %j', async (key) => {
     expect((await ask('PUT', `/kv/${encodeURIComponent(key)}`, JSON.stringify(key))).status).toBe(200);
-    expect(server.node.get(key)?.value).toBe(key);
+    expect(server.node.requests).toContainEqual({ type: 'write', key, value: key });
     expect((await ask('GET', `/kv/${encodeURIComponent(key)}`)).body).toBe(key);
   });
 

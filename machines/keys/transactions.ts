@@ -1,0 +1,100 @@
+import type { Bytes, Content, KeyRange, KeyValue } from './values.ts';
+
+/** Runs `success` if all comparisons hold, and otherwise `failure`. All its writes get the same revision. */
+export type Transaction = {
+  readonly type: 'txn';
+  readonly compare: readonly Comparison[];
+  readonly success: readonly Step[];
+  readonly failure: readonly Step[];
+};
+
+export const OPERATORS = ['=', '!=', '<', '>'] as const;
+export const COUNTERS = ['written', 'created', 'version'] as const;
+
+/** A condition on every key of a range, before the transaction. An empty range counts as one missing key. */
+export type Comparison = { readonly range: KeyRange; readonly operator: (typeof OPERATORS)[number] } & (
+  | { readonly field: (typeof COUNTERS)[number]; readonly operand: number }
+  | { readonly field: 'lease'; readonly operand: string | null }
+  /** It never holds for a missing key. An operand with an encoding is compared as bytes, and any other as JSON. */
+  | { readonly field: 'value'; readonly operand: Content }
+);
+
+export type Step = ReadStep | PutStep | DeleteStep | Transaction;
+
+/** The lowest and the highest revision, both included. */
+export type Bounds = readonly [min: number, max: number];
+
+/** Reads keys. It sees the earlier writes of its transaction, unless it names a revision. */
+export type ReadStep = {
+  readonly type: 'get';
+  readonly range: KeyRange;
+  readonly returns: 'values' | 'keys' | 'count';
+  readonly revision?: number;
+  readonly limit?: number;
+  /** Default: by key, ascending. */
+  readonly sort?: {
+    readonly field: 'key' | 'value' | (typeof COUNTERS)[number];
+    readonly isDescending: boolean;
+  };
+  readonly written?: Bounds;
+  readonly created?: Bounds;
+};
+
+/** Writes a key. With `keep`, the key must exist. */
+export type PutStep = {
+  readonly type: 'put';
+  readonly key: Bytes;
+  readonly content: Content | 'keep';
+  /** The id of a lease, null for none, or `keep`. */
+  readonly lease: string | null;
+  readonly returnsPrevious: boolean;
+};
+
+export type DeleteStep = {
+  readonly type: 'delete';
+  readonly range: KeyRange;
+  readonly returnsPrevious: boolean;
+};
+
+/** `revision` is that of the latest change to any key, after the step. */
+export type StepResult = { readonly revision: number } & (
+  | {
+      readonly type: 'get';
+      readonly items: readonly KeyValue[];
+      /** The number of keys in the range, whatever the limit and the bounds. */
+      readonly count: number;
+      readonly hasMore: boolean;
+    }
+  | { readonly type: 'put'; readonly previous: KeyValue | null }
+  | { readonly type: 'delete'; readonly count: number; readonly previous: readonly KeyValue[] }
+  | { readonly type: 'txn'; readonly succeeded: boolean; readonly results: readonly StepResult[] }
+);
+
+export type TransactionResult = Extract<StepResult, { type: 'txn' }>;
+
+/** Why the store has refused an operation on keys or leases. Nothing has changed. */
+export type RefusalReason =
+  | 'compacted'
+  | 'diskFull'
+  | 'futureRevision'
+  | 'keyNotFound'
+  | 'leaseExists'
+  | 'leaseNotFound'
+  | 'tooLarge';
+
+/** The most comparisons of a transaction, and the most steps of each branch. */
+export const MAX_STEPS = 128;
+
+/** Returns the transaction that always runs these steps. */
+export function transactionOf(...steps: readonly Step[]): Transaction {
+  return { type: 'txn', compare: [], success: steps, failure: [] };
+}
+
+/** Lists the reads, puts and deletes of all branches, nested ones included. */
+export function listSteps(step: Step): Exclude<Step, Transaction>[] {
+  return step.type === 'txn' ? [...step.success, ...step.failure].flatMap(listSteps) : [step];
+}
+
+export function isReadOnly(transaction: Transaction): boolean {
+  return listSteps(transaction).every(({ type }) => type === 'get');
+}

@@ -1,0 +1,77 @@
+import type { Json } from '../json.ts';
+
+/** Bytes as a string with one code unit for each. Such strings compare as their bytes do. */
+export type Bytes = string;
+
+/** The keys from `from` up to, and without, `to`. Null is the end of the key space. */
+export type KeyRange = { readonly from: Bytes; readonly to: Bytes | null };
+
+/** How a string holds a value that was written as bytes: as JSON text, as other text, or in Base64. */
+export const ENCODINGS = ['json', 'text', 'base64'] as const;
+export type Encoding = (typeof ENCODINGS)[number];
+
+/** A stored value. Without an encoding it was written as JSON, and may be any JSON value. */
+export type Content = { readonly value: Json; readonly encoding: Encoding | null };
+
+/** All that is stored for a key. */
+export type KeyState = Content & {
+  /** The revision of its latest write. */
+  readonly written: number;
+  /** The revision of the write that created it. */
+  readonly created: number;
+  /** The number of writes since it was created, from 1. */
+  readonly version: number;
+  /** The id of the lease whose end deletes it. */
+  readonly lease: string | null;
+};
+
+export type KeyValue = KeyState & { readonly key: Bytes };
+
+/** What conditions see of a key that does not exist. */
+export const ABSENT: KeyState = {
+  value: null,
+  encoding: null,
+  written: 0,
+  created: 0,
+  version: 0,
+  lease: null,
+};
+
+/** Returns the state of a key after a write at `revision`. A write without a lease detaches the key from its lease. */
+export function overwrite(
+  before: KeyState,
+  write: Pick<KeyState, 'value'> & Partial<Pick<KeyState, 'encoding' | 'lease'>>,
+  revision: number,
+): KeyState {
+  return {
+    value: write.value,
+    encoding: write.encoding ?? null,
+    written: revision,
+    created: before.created || revision,
+    version: before.version + 1,
+    lease: write.lease ?? null,
+  };
+}
+
+/** Returns a value as HTTP clients see it. Text is a string, and binary data is `{ "$base64": … }`. */
+export function viewOf({ value, encoding }: Content): Json {
+  if (encoding === 'json') return JSON.parse(value as string) as Json;
+  return encoding === 'base64' ? { $base64: value } : value;
+}
+
+export function rangeOfKey(key: Bytes): KeyRange {
+  return { from: key, to: `${key}\0` };
+}
+
+export function rangeOfPrefix(prefix: Bytes): KeyRange {
+  // No byte is as high as this code unit.
+  return { from: prefix, to: `${prefix}\u0100` };
+}
+
+export function isSingleKey({ from, to }: KeyRange): boolean {
+  return to === `${from}\0`;
+}
+
+export function isInRange({ from, to }: KeyRange, key: Bytes): boolean {
+  return key >= from && (to === null || key < to);
+}

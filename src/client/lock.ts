@@ -1,0 +1,92 @@
+import { filter, firstValueFrom, takeUntil } from 'rxjs';
+import { aborts } from './abort.ts';
+import type { Connection } from './connection.ts';
+import { KeyWatch } from './key-watch.ts';
+import { Lease } from './lease.ts';
+import type { CallOptions } from './perform.ts';
+import { RequestFailed } from './request-failed.ts';
+import { type Comparison, transact } from './transaction.ts';
+import { AT_ONCE } from './watch.ts';
+
+export type LockOptions = {
+  /** How long the lock outlasts a holder that has crashed, in milliseconds: at least 2,000, and 10,000 by default. */
+  readonly ttlMs?: number | undefined;
+  /** Ends the wait, as in `AbortSignal.timeout(5000)`. It has no effect once the lock is held. */
+  readonly signal?: AbortSignal | undefined;
+};
+
+export type Lock = {
+  /** The fencing token: higher for each later holder. Let other systems refuse a token below the highest they have seen. */
+  readonly token: number;
+  /** Aborted when the lock is released or lost, or shortly before it can expire. Pass it to the protected work. */
+  readonly signal: AbortSignal;
+  /** A comparison for `transaction` that holds only as long as this lock is held. */
+  readonly isHeld: Comparison;
+  /** Hands the lock to the next client. If this fails, the lock ends after its TTL. */
+  release(options?: CallOptions): Promise<void>;
+};
+
+/**
+ * Each client writes a key `NAME/LEASE`, and the oldest key holds the lock. A client watches only the key before its
+ * own, so a release wakes one client. `etcdctl lock` uses the same keys.
+ */
+export async function acquire(
+  connection: Connection,
+  name: string,
+  { ttlMs, signal }: LockOptions,
+): Promise<Lock> {
+  const lease = await Lease.grant(connection, { ttlMs, signal });
+  const prefix = `${name}/`;
+  const key = prefix + BigInt(lease.id).toString(16);
+  // If the revocation fails, the lease expires.
+  const giveUp = () => lease.revoke().catch(() => {});
+  try {
+    const put = { type: 'put', key, value: null, lease: lease.id } as const;
+    const { index: token } = await transact(connection, { success: [put] }, { signal });
+    const isHeld = { key, created: token };
+    const query = { compare: [isHeld], success: [{ type: 'get', prefix }] } as const;
+    for (;;) {
+      const { succeeded, results } = await transact(connection, query, {
+        signal,
+        consistency: 'linearizable',
+      });
+      if (!succeeded || lease.signal.aborted) throw lostPlace(name);
+      // A further slash belongs to a lock with a longer name.
+      const ahead = (results[0]?.items ?? []).filter(
+        (one) => one.created < token && !one.key.includes('/', prefix.length),
+      );
+      const [predecessor] = ahead.sort((a, b) => b.created - a.created);
+      if (predecessor === undefined) break;
+      await awaitDeletion(connection, predecessor.key, lease.signal, signal);
+    }
+    // Another client may delete the key. If the watch fails, the next renewal still notices the end of the lease.
+    awaitDeletion(connection, key, lease.signal).then(
+      () => (lease.signal.aborted ? undefined : giveUp()),
+      () => {},
+    );
+    return { token, isHeld, signal: lease.signal, release: (options) => lease.revoke(options) };
+  } catch (error) {
+    void giveUp();
+    throw error;
+  }
+}
+
+/** Resolves when the key does not exist, or one of the signals is aborted. */
+function awaitDeletion(
+  connection: Connection,
+  key: string,
+  ...signals: (AbortSignal | undefined)[]
+): Promise<unknown> {
+  const deletions = new KeyWatch(connection, key, AT_ONCE).mirror().pipe(
+    filter((event) => 'key' in event && event.value === undefined),
+    takeUntil(aborts(...signals)),
+  );
+  return firstValueFrom(deletions, { defaultValue: null });
+}
+
+function lostPlace(name: string): RequestFailed {
+  return new RequestFailed(
+    { type: 'lock', key: name, applied: false, status: 409, node: undefined, attempts: 1 },
+    'its lease has ended while it waited; call lock again',
+  );
+}

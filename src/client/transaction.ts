@@ -1,0 +1,95 @@
+import { INDEX } from './answers.ts';
+import type { Connection } from './connection.ts';
+import { type ChangeOptions, perform } from './perform.ts';
+import type { Entry, ReadOptions } from './reads.ts';
+import { inBrief } from './request-failed.ts';
+
+type Keys = { readonly key: string } | { readonly prefix: string };
+
+/**
+ * A condition on a key, or on every key with a prefix. A missing key has the `index`, `created` and `version` 0, and
+ * fails every comparison of its `value`. The default operator is `=`.
+ */
+export type Comparison = Keys &
+  (
+    | (({ readonly index: number } | { readonly created: number } | { readonly version: number }) & {
+        readonly operator?: '=' | '!=' | '<' | '>';
+      })
+    | (({ readonly value: unknown } | { readonly lease: string | null }) & { readonly operator?: '=' | '!=' })
+  );
+
+/** A read sees the earlier writes of its transaction. */
+export type TransactionStep =
+  | ({ readonly type: 'get'; readonly limit?: number } & Keys)
+  | { readonly type: 'put'; readonly key: string; readonly value: unknown; readonly lease?: string }
+  | ({ readonly type: 'delete' } & Keys);
+
+/** Runs `success` if all of `compare` hold, and otherwise `failure`. Each list has at most 128 items. */
+export type Transaction = {
+  readonly compare?: readonly Comparison[];
+  readonly success?: readonly TransactionStep[];
+  readonly failure?: readonly TransactionStep[];
+};
+
+export type StoredEntry<T> = Entry<T> & {
+  /** The index of the write that created the key. */
+  readonly created: number;
+  /** The number of writes since then, from 1. */
+  readonly version: number;
+  /** The id of the lease whose end deletes the key. */
+  readonly lease: string | null;
+};
+
+export type TransactionResult<T = unknown> = {
+  /** Whether all comparisons held. */
+  readonly succeeded: boolean;
+  /** One for each step that ran: `{ items, count }` for a get, `{ deleted }` for a delete, and `{}` for a put. */
+  readonly results: readonly {
+    readonly items?: readonly StoredEntry<T>[];
+    readonly count?: number;
+    readonly deleted?: number;
+  }[];
+  /** The index of all its writes, or at which it has read. */
+  readonly index: number;
+};
+
+export async function transact<T>(
+  connection: Connection,
+  transaction: Transaction,
+  options: ChangeOptions & ReadOptions,
+): Promise<TransactionResult<T>> {
+  const { compare = [], success = [], failure = [] } = transaction;
+  const parts = [...compare, ...success, ...failure];
+  for (const part of parts) if ('value' in part) encodeValue(nameOf(part), part.value);
+  const { consistency = connection.options.consistency } = options;
+  const request = {
+    type: 'transaction',
+    key: nameOf(parts[0] ?? { key: '' }),
+    method: 'POST',
+    path: '/txn',
+    headers: consistency === 'session' ? { [INDEX]: String(connection.index) } : {},
+    body: JSON.stringify(transaction),
+    isAlone: true,
+  } as const;
+  return (await perform(connection, request, options)).body as unknown as TransactionResult<T>;
+}
+
+function nameOf(keys: Keys): string {
+  return 'key' in keys ? keys.key : keys.prefix;
+}
+
+/** A value as JSON. @throws TypeError if JSON would lose a part of it */
+export function encodeValue(key: string, value: unknown): string {
+  const refuse = (verb: string, what: unknown) =>
+    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON does not have`);
+  const body = JSON.stringify(value) as string | undefined;
+  if (body === undefined) throw refuse('is', value);
+  // JSON.stringify writes maps and sets as {}, and NaN and Infinity as null. Only then is the slower check needed.
+  if (!/\{\}|null/.test(body)) return body;
+  return JSON.stringify(value, (_name, part: unknown) => {
+    const verb = Object.is(part, value) ? 'is' : 'contains';
+    if (part instanceof Map || part instanceof Set) throw refuse(verb, `a ${part.constructor.name}`);
+    if (typeof part === 'number' && !Number.isFinite(part)) throw refuse(verb, part);
+    return part;
+  });
+}

@@ -1,0 +1,40 @@
+import type { Bytes, Content } from '../../machines/keys/values.ts';
+
+/**
+ * Keys are bytes, and JSON has only text. The text of a key is its UTF-8. If the bytes are not UTF-8, each byte from
+ * 0x80 on appears as a lone surrogate from U+DC80 on, which no valid text contains (as in Python's PEP 383).
+ */
+
+const NOT_ASCII = /[\x80-\uffff]/;
+const ESCAPE_BASE = 0xdc00;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+export function textToBytes(text: string): Bytes {
+  if (!NOT_ASCII.test(text)) return text;
+  return text.replace(/([\udc80-\udcff])|[\x80-\udc7f\udd00-\u{10ffff}]{1,1024}/gu, (part, escaped) =>
+    escaped === undefined
+      ? String.fromCharCode(...encoder.encode(part))
+      : String.fromCharCode(part.charCodeAt(0) - ESCAPE_BASE),
+  );
+}
+
+export function bytesToText(bytes: Bytes): string {
+  if (!NOT_ASCII.test(bytes)) return bytes;
+  try {
+    return decoder.decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
+  } catch {
+    return bytes.replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(ESCAPE_BASE + byte.charCodeAt(0)));
+  }
+}
+
+/** Reports whether `bytesToText` can return this text. Only text with lone surrogates can fail that. */
+export function isTextOfBytes(text: string): boolean {
+  return !/\p{Surrogate}/u.test(text) || bytesToText(textToBytes(text)) === text;
+}
+
+/** Returns the bytes of a value. One that was written as JSON has those of its compact text. */
+export function contentToBytes({ value, encoding }: Content): Bytes {
+  if (encoding === null) return textToBytes(JSON.stringify(value));
+  return encoding === 'base64' ? atob(value as string) : textToBytes(value as string);
+}

@@ -1,0 +1,174 @@
+import type { Subject } from 'rxjs';
+import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
+import type { Transaction, TransactionResult } from '../../../../machines/keys/transactions.ts';
+import {
+  type Bytes,
+  isInRange,
+  isSingleKey,
+  type KeyRange,
+  type KeyValue,
+} from '../../../../machines/keys/values.ts';
+import type { CompactOperation, KeyOperation, Outcome } from '../../../../machines/operations.ts';
+import { bytesToText } from '../../../protocol/key-bytes.ts';
+import type { ActorStep } from '../../../runtime/chart-actor.ts';
+import { merged } from '../../../util/sorted-map.ts';
+import { decodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../key-registers.ts';
+import type { StateItems } from '../state-items.ts';
+import { KeyHistory } from './history.ts';
+import { Leases, moveKey } from './leases.ts';
+import { checkRevision, type KeyReader, planTransaction, type Refusal } from './transaction.ts';
+import { KeyWatches } from './watches.ts';
+
+/** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
+const MAX_RESULT_LENGTH = { logged: 4 * 1024 * 1024, local: 128 * 1024 * 1024 } as const;
+
+/** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
+export class KeyStore implements KeyReader {
+  readonly leases: Leases;
+  readonly watches = new KeyWatches(() => this.#history);
+  readonly #items: StateItems;
+  readonly #registers: KeyRegisters;
+  readonly #historyBytes: number;
+  #history: KeyHistory;
+  /** The revision of the operation in progress. */
+  #index = 0;
+
+  /** @param historyBytes the size of the history; 0 for none */
+  constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>) {
+    this.#items = items;
+    this.#historyBytes = historyBytes;
+    this.#history = new KeyHistory(items, historyBytes);
+    this.#registers = new KeyRegisters(
+      items,
+      (name, before, after) => this.#store(name, before, after),
+      steps,
+    );
+    this.leases = new Leases(items, (key) => this.#write(key, null), steps);
+  }
+
+  get history(): KeyHistory {
+    return this.#history;
+  }
+
+  /** The revision of the latest change to a key. Before the first change it is 1, as in etcd. */
+  get revision(): number {
+    return Math.max(1, this.#history.revision);
+  }
+
+  /** Applies an entry with this revision and term, or serves a read at that revision. */
+  perform(op: KeyOperation, index: number, term: number): Outcome {
+    if (op.type === 'read') return this.#registers.perform(op, index);
+    this.#index = index;
+    const outcome = this.#dispatch(op, term);
+    this.watches.publish();
+    return outcome;
+  }
+
+  /** Evaluates a transaction that only reads, on this node's own state. */
+  query(transaction: Transaction): TransactionResult | Refusal {
+    const plan = planTransaction(this, transaction, this.revision, MAX_RESULT_LENGTH.local);
+    return plan.type === 'error' ? plan : plan.result;
+  }
+
+  /**
+   * Yields the keys of a range in order. The caller must finish before the next entry is applied.
+   * @param revision at least `history.oldestReadable`. Default: the latest
+   */
+  *scan(range: KeyRange, revision = this.#history.revision): Generator<KeyValue, void> {
+    const present = this.#scanPresent(range);
+    const isPast = revision < this.#history.revision;
+    for (const [key, item] of isPast ? merged([this.#history.undo(range, revision), present]) : present)
+      if (item !== null) yield decodeKey(key, item);
+  }
+
+  /** Follows a snapshot that has replaced the items. It contains the history, so watches go on. */
+  reload(): void {
+    this.leases.changeLeader(null);
+    this.#history = new KeyHistory(this.#items, this.#historyBytes);
+    this.watches.resynchronize();
+  }
+
+  /** Follows a restore or a recovery, which changes keys without a record. No read or watch can reach across it. */
+  restartHistory(revision: number): void {
+    this.leases.changeLeader(null);
+    this.#history.clear(revision);
+    this.watches.resynchronize();
+  }
+
+  #dispatch(op: KeyOperation, term: number): Outcome {
+    switch (op.type) {
+      case 'txn':
+        return this.#transact(op);
+      case 'compact':
+        return this.#compact(op);
+      case 'lease':
+        return this.leases.apply(op, this.#index, term) ?? this.#describeLease(op.id);
+      case 'read_lease':
+        if (!this.leases.has(op.id)) return LEASE_NOT_FOUND;
+        return { type: 'read_lease_ok', ...this.leases.measure(op.id) };
+      default:
+        if (op.type === 'write' && op.lease != null && !this.leases.has(op.lease)) return LEASE_NOT_FOUND;
+        return this.#registers.perform(op, this.#index);
+    }
+  }
+
+  #describeLease(id: string): Outcome {
+    return { type: 'lease_ok', id, ttlMs: this.leases.measure(id).ttlMs, revision: this.revision };
+  }
+
+  #transact(transaction: Transaction): Outcome {
+    const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH.logged);
+    if (plan.type === 'error') return plan;
+    for (const [key, state] of plan.writes) this.#write(key, state);
+    return { type: 'txn_ok', result: JSON.stringify(plan.result) };
+  }
+
+  #compact({ revision }: CompactOperation): Outcome {
+    const history = this.#history;
+    if (revision === 'all') history.clear(history.revision);
+    else {
+      const refusal = checkRevision(revision, history.compacted + 1, this.revision);
+      if (refusal !== null) return refusal;
+      history.compact(revision);
+    }
+    return { type: 'compact_ok' };
+  }
+
+  #write(bytes: Bytes, state: KeyValue | null): void {
+    const key = bytesToText(bytes);
+    if (state === null) return void this.#registers.perform({ type: 'delete', key }, this.#index);
+    const { value, encoding, lease } = state;
+    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#index);
+  }
+
+  #store(name: string, before: KeyItem | undefined, after: KeyItem | undefined): void {
+    if (before !== undefined) this.#items.set(name, after);
+    else if (after !== undefined) this.#items.add(name, after, { isCached: true });
+    else return;
+    if (!name.startsWith(STRING_KEYS)) return;
+    const key = name.slice(STRING_KEYS.length);
+    moveKey(this.#items, key, leaseOf(before), leaseOf(after));
+    this.#history.record(this.#index, key, before ?? null);
+  }
+
+  *#scanPresent(range: KeyRange): Generator<readonly [Bytes, KeyItem], void> {
+    const { from } = range;
+    if (!isInRange(range, from)) return;
+    const first = this.#items.get<KeyItem>(STRING_KEYS + from);
+    if (first !== undefined) yield [from, first];
+    if (isSingleKey(range)) return;
+    const prefix = commonPrefix(range);
+    for (const [name, item] of this.#items.scan<KeyItem>(STRING_KEYS + prefix, from.slice(prefix.length))) {
+      const key = name.slice(STRING_KEYS.length);
+      if (!isInRange(range, key)) return;
+      yield [key, item];
+    }
+  }
+}
+
+/** Returns a prefix of all keys in a range. It keeps a scan from skipping over deleted keys far beyond the range. */
+function commonPrefix({ from, to }: KeyRange): Bytes {
+  let length = 0;
+  while (length < from.length && from[length] === to?.[length]) length += 1;
+  return from.slice(0, length);
+}

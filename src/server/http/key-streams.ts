@@ -1,0 +1,90 @@
+import { Subject, type Subscription } from 'rxjs';
+import { isSingleKey, type KeyRange, viewOf } from '../../../machines/keys/values.ts';
+import { changesGone, unavailable } from '../../actors/model/errors.ts';
+import { bytesToText } from '../../protocol/key-bytes.ts';
+import type { KeyChange } from '../../replica/raft/keys/history.ts';
+import type { Timers } from '../../runtime/ports.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { asEvents, type EventSink, observeContact } from './change-streams.ts';
+
+/** Sends the changes of keys as server-sent events. */
+export class KeyStreams {
+  readonly #node: ServedNode;
+  /** Emits true to send a keep-alive on each stream, and false to end each. */
+  readonly #beats = new Subject<boolean>();
+  readonly #subscription: Subscription;
+
+  constructor(
+    node: ServedNode,
+    { timers, keepAliveMs }: { readonly timers: Timers; readonly keepAliveMs: number },
+  ) {
+    this.#node = node;
+    this.#subscription = observeContact(node, timers, 'keep keys alive', keepAliveMs).subscribe(this.#beats);
+  }
+
+  /**
+   * Sends the changes in a range after an index until the client disconnects.
+   * @param begin writes the headers of the response. Returns null if the connection is closed
+   * @throws HttpError 410 if changes may be missing, and 503 during a shutdown
+   */
+  open(range: KeyRange, index: number, begin: () => EventSink | null): void {
+    if (this.#subscription.closed) throw unavailable('this node is shutting down');
+    const after = this.#findStart(range, index);
+    const response = begin();
+    if (response === null) return;
+    const events = asEvents(response);
+    let flow: 'open' | 'full' | 'stuck' = events.progress(after) ? 'open' : 'full';
+    const watch = this.#node.keys.watches.open(range, after, {
+      isReady: () => flow === 'open' && !response.destroyed && !response.writableEnded,
+      send(changes) {
+        if (!response.write(formatChanges(changes, isSingleKey(range)))) flow = 'full';
+      },
+      onCompacted: () => response.destroy(),
+    });
+    const beats = this.#beats.subscribe((goesOn) => {
+      if (flow === 'full' && goesOn) flow = 'stuck';
+      // A graceful end would wait forever for a client that does not read.
+      else if (flow !== 'open') response.destroy();
+      else if (!goesOn) response.end();
+      else if (watch.isSynced && !events.progress(this.#node.status().revision)) flow = 'full';
+    });
+    response.on('drain', () => {
+      flow = 'open';
+      watch.resume();
+    });
+    response.on('close', () => {
+      watch.cancel();
+      beats.unsubscribe();
+    });
+    watch.resume();
+  }
+
+  /** Ends all streams, and rejects new ones. Clients can resume on another node. */
+  close(): void {
+    this.#subscription.unsubscribe();
+    this.#beats.next(false);
+  }
+
+  #findStart(range: KeyRange, index: number): number {
+    const { keys } = this.#node;
+    if (index >= keys.history.floor) return index;
+    // A key that exists shows by itself that it has not changed. After a restore, the client may know a later value.
+    const [item] = isSingleKey(range) && index >= this.#node.status().restoredAt ? keys.scan(range) : [];
+    if (item === undefined || item.written > index) throw changesGone(index);
+    return keys.history.floor;
+  }
+}
+
+/** Only the last event of a revision has an id, so a client never resumes in the middle of a transaction. */
+function formatChanges(changes: readonly KeyChange[], isOfOneKey: boolean): string {
+  const events = changes.map(({ revision, key, current }, position) => {
+    const hasMore = changes[position + 1]?.revision === revision;
+    const data = JSON.stringify({
+      key: isOfOneKey ? undefined : bytesToText(key),
+      ...(current === null ? { deleted: true } : { value: viewOf(current) }),
+      more: hasMore || undefined,
+    });
+    return hasMore ? `data: ${data}\n\n` : `id: ${revision}\ndata: ${data}\n\n`;
+  });
+  return events.join('');
+}

@@ -1,0 +1,90 @@
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import type { LeaseOperation } from '../../../machines/operations.ts';
+import { malformed } from '../../actors/model/errors.ts';
+import { randomLeaseId } from '../../host/entropy.ts';
+import { bytesToText } from '../../protocol/key-bytes.ts';
+import { inBrief, isCount, isFields } from '../../protocol/values.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { parseJsonBody, parseLeaseId, parseQuery } from '../http/headers.ts';
+import { addClientResource, type RouteContext } from '../http/route-context.ts';
+import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
+import { awaitReadable, commit } from './raft-requests.ts';
+
+/** Adds the `/leases` routes of the Raft store. */
+export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
+  /** Returns the id in the path, if the `authorize` hook lets the client use that lease. */
+  const admit = async (request: FastifyRequest) => {
+    parseQuery(request, []);
+    refuseConditions(request);
+    const id = parseLeaseId((request.params as { readonly id: string }).id);
+    await routes.bindHook(request)?.({ action: 'lease.use', lease: id });
+    return id;
+  };
+  /** Lists the keys of a lease, if the hook allows this action for each. */
+  const listKeys = async (request: FastifyRequest, id: string, action: 'kv.read' | 'kv.write') => {
+    await awaitReadable(node, null);
+    const keys = node.keys.leases.listKeys(id).map(bytesToText);
+    const ask = routes.bindHook(request);
+    if (ask !== null) for (const key of keys) await ask({ action, key });
+    return keys;
+  };
+  const change = async (op: LeaseOperation, target: string, request: FastifyRequest, reply: FastifyReply) => {
+    const { outcome, index } = await commit(node, op, request, target, routes.bindHook(request) !== null);
+    if (outcome.type !== 'lease_ok') throw failure(outcome);
+    reply.header('actorum-index', index);
+    return op.action === 'revoke' ? { index } : { id: outcome.id, ttlMs: outcome.ttlMs, index };
+  };
+
+  addClientResource(routes, '/leases', {
+    async POST(request, reply) {
+      parseQuery(request, []);
+      await routes.bindHook(request)?.({ action: 'lease.grant' });
+      const ttlMs = parseTtl(request);
+      return change(
+        { type: 'lease', action: 'grant', id: randomLeaseId(), ttlMs },
+        '/leases',
+        request,
+        reply,
+      );
+    },
+  });
+
+  addClientResource(routes, '/leases/:id', {
+    async GET(request, reply) {
+      const id = await admit(request);
+      const keys = await listKeys(request, id, 'kv.read');
+      const { outcome, index } = await node.request({ type: 'read_lease', id }, ENVELOPE_BYTES);
+      if (outcome.type !== 'read_lease_ok') throw failure(outcome);
+      reply.header('actorum-index', index);
+      return { id, ttlMs: outcome.ttlMs, remainingMs: outcome.remainingMs, keys, index };
+    },
+    async DELETE(request, reply) {
+      const id = await admit(request);
+      if (routes.bindHook(request) !== null) await listKeys(request, id, 'kv.write');
+      return change({ type: 'lease', action: 'revoke', id }, `/leases/${id}`, request, reply);
+    },
+  });
+
+  addClientResource(routes, '/leases/:id/renew', {
+    // It ignores idempotency keys: a stored answer would promise a TTL that has partly passed.
+    async POST(request, reply) {
+      const id = await admit(request);
+      const { outcome, index } = await node.request({ type: 'lease', action: 'renew', id }, ENVELOPE_BYTES);
+      if (outcome.type !== 'lease_ok') throw failure(outcome);
+      reply.header('actorum-index', index);
+      return { id, ttlMs: outcome.ttlMs, index };
+    },
+  });
+}
+
+function parseTtl(request: FastifyRequest): number {
+  const body = parseJsonBody(request);
+  if (!isFields(body) || Object.keys(body).join() !== 'ttlMs')
+    throw malformed('the body must have only the field ttlMs, as in {"ttlMs": 10000}');
+  const { ttlMs } = body;
+  if (isCount(ttlMs) && ttlMs >= TTL_MS.min && ttlMs <= TTL_MS.max) return ttlMs;
+  throw malformed(
+    `ttlMs is ${inBrief(ttlMs)}; it must be a whole number from ${TTL_MS.min} to ${TTL_MS.max}`,
+  );
+}

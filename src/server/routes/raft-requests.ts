@@ -1,0 +1,81 @@
+import type { FastifyRequest } from 'fastify';
+import type { ClientOperation } from '../../../machines/operations.ts';
+import type { Answer } from '../../actors/actor-service.ts';
+import { unavailable } from '../../actors/model/errors.ts';
+import { scopeToTarget } from '../../protocol/idempotency.ts';
+import { RESTORING } from '../../replica/raft/backup.ts';
+import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
+import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+
+/** How routes read and change the state of the Raft store. */
+
+/** How long a request waits for this node to apply the log index that it needs. After that, it gets 503. */
+export const CATCH_UP_MS = 5_000;
+
+/**
+ * Applies an operation under the idempotency key of its request.
+ * @param target what a key that the caller has chosen belongs to
+ * @param isChecked whether this client is subject to the `authorize` hook
+ * @throws HttpError if the operation is refused, or its outcome is unknown
+ */
+export async function commit(
+  node: ServedNode,
+  op: ClientOperation,
+  request: FastifyRequest,
+  target: string,
+  isChecked: boolean,
+): Promise<Answer & { readonly index: number }> {
+  const given = parseIdempotencyHeaders(request);
+  const key = given && scopeToTarget(isChecked ? scopeNumberedKey(target, given) : given, target);
+  const length = typeof request.body === 'string' ? request.body.length : 0;
+  const bytes = op.type === 'txn' ? JSON.stringify(op).length : length;
+  const { outcome, index } = await node.request(withConditions(op, null, key), bytes + ENVELOPE_BYTES);
+  if (index === null || outcome.type === 'error') throw failure(outcome);
+  return { outcome, index };
+}
+
+/**
+ * Waits until a stream can begin after `after`, or now if that is null, and returns that index. It asks the leader in
+ * both cases: a node that is cut off would otherwise open a stream that never delivers a change or an error.
+ */
+export async function awaitStreamStart(node: ServedNode, after: number | null): Promise<number> {
+  const latest = await awaitReadable(node, null);
+  await catchUp(node, after ?? latest);
+  return after ?? latest;
+}
+
+/**
+ * Waits until a request may read this node's own state. Every route calls it before such a read.
+ * @param seen the token of the client's session, or null for a linearizable read
+ * @returns the index that the node had to reach
+ * @throws HttpError 503 if the client should ask another node, or ask again later
+ */
+export async function awaitReadable(node: ServedNode, seen: number | null): Promise<number> {
+  const { readObstacle } = node.status();
+  // These can last long, and another node answers a session at once.
+  if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
+    throw unavailable(`${node.id} ${READ_REFUSALS[readObstacle]}`);
+  const needsLeader = seen === null || readObstacle === 'starting';
+  const index = Math.max(seen ?? 0, needsLeader ? await latestIndex(node) : 0);
+  await catchUp(node, index);
+  return index;
+}
+
+/** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */
+async function latestIndex(node: ServedNode): Promise<number> {
+  const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
+  if (index === null || outcome.type === 'error') throw failure(outcome);
+  return index;
+}
+
+/**
+ * Waits until this node has applied the log up to `index`.
+ * @throws HttpError 503 on timeout, or while a backup is being restored
+ */
+async function catchUp(node: ServedNode, index: number): Promise<void> {
+  if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
+    throw unavailable(`this node has not reached index ${index} yet`);
+  if (node.status().isRestoring) throw failure(RESTORING);
+}

@@ -1,0 +1,245 @@
+import { createHash } from 'node:crypto';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import * as v from 'valibot';
+import type { Json } from '../../../machines/json.ts';
+import {
+  type Comparison,
+  isReadOnly,
+  listSteps,
+  MAX_STEPS,
+  OPERATORS,
+  type Step,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+  transactionOf,
+} from '../../../machines/keys/transactions.ts';
+import {
+  isSingleKey,
+  type KeyRange,
+  type KeyValue,
+  rangeOfKey,
+  rangeOfPrefix,
+  viewOf,
+} from '../../../machines/keys/values.ts';
+import { malformed } from '../../actors/model/errors.ts';
+import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
+import { isLeaseId } from '../../protocol/key-shapes.ts';
+import { inBrief, isCount } from '../../protocol/values.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { Question } from '../http/authorization.ts';
+import {
+  KEY_LIMIT_BYTES,
+  parseIndex,
+  parseJsonBody,
+  parseKeyParameter,
+  parseQuery,
+} from '../http/headers.ts';
+import { addClientResource, type RouteContext } from '../http/route-context.ts';
+import { failure, refuseConditions } from '../http/route-helpers.ts';
+import { awaitReadable, commit } from './raft-requests.ts';
+
+/** `POST /txn`, and the deletion of a prefix, which is a transaction of one step. */
+
+const bytes = (least: number) =>
+  v.message(
+    v.pipe(
+      v.string(),
+      v.check(isTextOfBytes),
+      v.transform(textToBytes),
+      v.minLength(least),
+      v.maxLength(KEY_LIMIT_BYTES),
+    ),
+    `a text of ${least} to ${KEY_LIMIT_BYTES} bytes`,
+  );
+const count = v.optional(v.custom<number>(isCount, 'a whole number'));
+const lease = v.optional(v.nullable(v.custom<string>(isLeaseId, 'the id of a lease, as a string')));
+const value = v.custom<Json>(() => true);
+const key = v.optional(bytes(1));
+const object = <Entries extends v.ObjectEntries>(entries: Entries) =>
+  v.strictObject(entries, `the fields ${Object.keys(entries).join(', ')}`);
+const list = <Item extends v.GenericSchema>(item: Item) =>
+  v.optional(v.pipe(v.array(item, 'a list'), v.maxLength(MAX_STEPS, `at most ${MAX_STEPS} items`)), []);
+
+const COMPARISON = object({
+  key,
+  prefix: v.optional(bytes(0)),
+  operator: v.optional(v.picklist(OPERATORS, `one of ${OPERATORS.join(' ')}`), '='),
+  index: count,
+  created: count,
+  version: count,
+  lease,
+  value: v.optional(value),
+});
+const STEP = v.variant(
+  'type',
+  [
+    object({ type: v.literal('get'), key, prefix: v.optional(bytes(0)), limit: count }),
+    object({ type: v.literal('put'), key: bytes(1), value, lease }),
+    object({ type: v.literal('delete'), key, prefix: key }),
+  ],
+  'the type get, put or delete',
+);
+const BODY = object({ compare: list(COMPARISON), success: list(STEP), failure: list(STEP) });
+
+export function addTransactionRoute(routes: RouteContext, node: ServedNode): void {
+  const POST = async (request: FastifyRequest, reply: FastifyReply) => {
+    parseQuery(request, []);
+    const { result, index } = await run(routes, node, parseTransaction(request), request);
+    reply.header('actorum-index', index);
+    return { ...formatResult(result), index };
+  };
+  addClientResource(routes, '/txn', { POST }, { POST: 'read' });
+}
+
+/** Handles `DELETE /kv?prefix=P`. */
+export async function deletePrefix(
+  routes: RouteContext,
+  node: ServedNode,
+  request: FastifyRequest,
+  reply: FastifyReply,
+) {
+  parseQuery(request, ['prefix']);
+  const prefix = parseKeyParameter(request, 'prefix');
+  if (prefix === '')
+    throw malformed('prefix is empty; name the keys to delete, as in DELETE /kv?prefix=jobs/');
+  const step = { type: 'delete', range: rangeOfPrefix(prefix), returnsPrevious: false } as const;
+  const { result, index } = await run(routes, node, transactionOf(step), request);
+  reply.header('actorum-index', index);
+  return { ...formatResult(result.results[0] as StepResult), index };
+}
+
+async function run(
+  routes: RouteContext,
+  node: ServedNode,
+  transaction: Transaction,
+  request: FastifyRequest,
+): Promise<{ readonly result: TransactionResult; readonly index: number }> {
+  refuseConditions(request);
+  const isRead = isReadOnly(transaction);
+  if (!isRead) routes.authorizeClient(request, 'write');
+  const scope = await askHook(routes, node, transaction, request);
+  if (isRead) {
+    await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
+    const result = node.keys.query(transaction);
+    if (result.type === 'error') throw failure(result);
+    return { result, index: node.status().revision };
+  }
+  const { outcome, index } = await commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null);
+  if (outcome.type !== 'txn_ok') throw failure(outcome);
+  return { result: JSON.parse(outcome.result) as TransactionResult, index };
+}
+
+/**
+ * Asks the `authorize` hook about everything that either branch touches.
+ * @returns a name for those keys, or null without a hook. Only clients with the same access share idempotency keys
+ */
+async function askHook(
+  routes: RouteContext,
+  node: ServedNode,
+  transaction: Transaction,
+  request: FastifyRequest,
+): Promise<string | null> {
+  const ask = routes.bindHook(request);
+  if (ask === null) return null;
+  const steps = listSteps(transaction);
+  const questions = [
+    ...transaction.compare.map(({ range }) => questionToRead(range)),
+    ...steps.flatMap(questionsOf),
+  ];
+  for (const question of questions) await ask(question);
+  for (const step of steps) {
+    if (step.type !== 'delete' || isSingleKey(step.range)) continue;
+    // A hook that protects single keys must not be bypassed by a prefix.
+    await awaitReadable(node, null);
+    const keys = Array.from(node.keys.scan(step.range), (item) => bytesToText(item.key));
+    for (const key of keys) await ask({ action: 'kv.write', key });
+  }
+  return createHash('sha256').update(JSON.stringify(questions)).digest('base64url');
+}
+
+function questionToRead(range: KeyRange): Question {
+  return { action: isSingleKey(range) ? 'kv.read' : 'kv.list', key: bytesToText(range.from) };
+}
+
+function questionsOf(step: Exclude<Step, Transaction>): Question[] {
+  if (step.type === 'get') return [questionToRead(step.range)];
+  if (step.type === 'delete')
+    return [
+      { action: isSingleKey(step.range) ? 'kv.write' : 'kv.deletePrefix', key: bytesToText(step.range.from) },
+    ];
+  const write = { action: 'kv.write', key: bytesToText(step.key) } as const;
+  return step.lease === null ? [write] : [write, { action: 'lease.use', lease: step.lease }];
+}
+
+function parseTransaction(request: FastifyRequest): Transaction {
+  const body = parseJsonBody(request);
+  if (Array.isArray(body)) throw malformed('the body is a list; put the steps into its field success');
+  const parsed = v.safeParse(BODY, body, { abortEarly: true });
+  if (!parsed.success) {
+    const [issue] = parsed.issues;
+    const given = issue.input === undefined ? 'missing' : inBrief(issue.input);
+    const found = issue.expected === 'never' ? 'unknown' : given;
+    throw malformed(`${v.getDotPath(issue) ?? 'the body'} is ${found}; expected ${issue.message}`);
+  }
+  const { output } = parsed;
+  return {
+    type: 'txn',
+    compare: output.compare.map((one, i) => toComparison(one, `compare.${i}`)),
+    success: output.success.map((one, i) => toStep(one, `success.${i}`)),
+    failure: output.failure.map((one, i) => toStep(one, `failure.${i}`)),
+  };
+}
+
+function toComparison(
+  { key, prefix, operator, ...fields }: v.InferOutput<typeof COMPARISON>,
+  path: string,
+): Comparison {
+  const common = { range: toRange({ key, prefix }, path), operator };
+  if (Object.keys(fields).length !== 1)
+    throw malformed(`${path} must have exactly one of index, created, version, value and lease`);
+  if (fields.index !== undefined) return { ...common, field: 'written', operand: fields.index };
+  if (fields.created !== undefined) return { ...common, field: 'created', operand: fields.created };
+  if (fields.version !== undefined) return { ...common, field: 'version', operand: fields.version };
+  if (operator === '<' || operator === '>')
+    throw malformed(`${path}.operator is "${operator}"; a value or a lease takes only = and !=`);
+  if (fields.lease !== undefined) return { ...common, field: 'lease', operand: fields.lease };
+  return { ...common, field: 'value', operand: { value: fields.value as Json, encoding: null } };
+}
+
+function toStep(step: v.InferOutput<typeof STEP>, path: string): Step {
+  if (step.type === 'put') {
+    const content = { value: step.value, encoding: null };
+    return { type: 'put', key: step.key, content, lease: step.lease ?? null, returnsPrevious: false };
+  }
+  const range = toRange(step, path);
+  if (step.type === 'delete') return { type: 'delete', range, returnsPrevious: false };
+  return { type: 'get', range, returns: 'values', ...(step.limit !== undefined && { limit: step.limit }) };
+}
+
+function toRange(
+  { key, prefix }: { key?: string | undefined; prefix?: string | undefined },
+  path: string,
+): KeyRange {
+  if (key !== undefined && prefix === undefined) return rangeOfKey(key);
+  if (prefix !== undefined && key === undefined) return rangeOfPrefix(prefix);
+  throw malformed(`${path} must have either a key or a prefix`);
+}
+
+function formatResult(result: StepResult): object {
+  switch (result.type) {
+    case 'txn':
+      return { succeeded: result.succeeded, results: result.results.map(formatResult) };
+    case 'get':
+      return { items: result.items.map(formatItem), count: result.count };
+    case 'put':
+      return {};
+    case 'delete':
+      return { deleted: result.count };
+  }
+}
+
+function formatItem(item: KeyValue): object {
+  const { written: index, created, version, lease } = item;
+  return { key: bytesToText(item.key), value: viewOf(item), index, created, version, lease };
+}

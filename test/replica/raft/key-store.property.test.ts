@@ -1,0 +1,126 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
+import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
+import type { LoggedOperation } from '../../../machines/operations.ts';
+import { bytesToText, textToBytes } from '../../../src/protocol/key-bytes.ts';
+import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
+import { isStateItem } from '../../../src/protocol/state-items.ts';
+import { keyOf, nameOfKey } from '../../../src/replica/raft/key-registers.ts';
+import type { KeyChange } from '../../../src/replica/raft/keys/history.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+
+const ALL = rangeOfPrefix('');
+const LIMIT_BYTES = 4000;
+
+function put(key: string, value: number | string, lease: string | null = null): Step {
+  return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
+}
+
+function apply(state: ReplicatedState, op: LoggedOperation) {
+  const number = state.appliedIndex + 1;
+  const origin = { node: 'n1', incarnation: 1, floor: number };
+  return state.apply(number, [{ term: 1, op, origin, number, bytes: 0 }])[0]?.outcome;
+}
+
+const key = fc.constantFrom('a', 'a\0', 'a\xff', 'ab', 'b', '\xc3\xa9');
+const id = fc.constantFrom('1', '-7');
+const step = fc.oneof(
+  {
+    weight: 4,
+    arbitrary: fc
+      .tuple(key, fc.nat(99), fc.constantFrom(null, null, null, '1', '-7'))
+      .map((given) => put(...given)),
+  },
+  fc
+    .oneof(key.map(rangeOfKey), key.map(rangeOfPrefix))
+    .map((range): Step => ({ type: 'delete', range, returnsPrevious: true })),
+);
+const operation: fc.Arbitrary<LoggedOperation> = fc.oneof(
+  { weight: 12, arbitrary: fc.array(step, { maxLength: 3 }).map((steps) => transactionOf(...steps)) },
+  { weight: 3, arbitrary: id.map((id) => ({ type: 'lease', action: 'grant', id, ttlMs: 2000 }) as const) },
+  id.map((id) => ({ type: 'lease', action: 'revoke', id }) as const),
+  fc.nat(40).map((revision) => ({ type: 'compact', revision }) as const),
+);
+
+/** Applies changes to a copy of the keys, and checks that each names the state that it has replaced. */
+function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyValue[] {
+  const keys = new Map(before.map((item) => [item.key, item]));
+  for (const { key, previous, current } of changes) {
+    expect(previous).toEqual(keys.get(key) ?? null);
+    if (current === null) keys.delete(key);
+    else keys.set(key, current);
+  }
+  return [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+it('the history has each recent state and change, within its limit, and the same after any restart', () => {
+  const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
+  const property = fc.property(script, (entries) => {
+    const create = () => new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+    const [steady, disk] = [create(), new VolatileDisk()];
+    let restarted = create();
+    const states: KeyValue[][] = [[]];
+    const watched: KeyChange[] = [];
+    const send = (changes: readonly KeyChange[]) => watched.push(...changes);
+    steady.keys.watches.open(ALL, 0, { isReady: () => true, send, onCompacted: expect.unreachable }).resume();
+    for (const [op, restarts] of entries) {
+      expect(isKeyOperation(op)).toBe(true);
+      const outcome = apply(steady, op);
+      expect(apply(restarted, op)).toEqual(outcome);
+      states.push([...steady.keys.scan(ALL)]);
+      if (outcome?.type === 'error') expect(states.at(-1)).toEqual(states.at(-2));
+      if (!restarts) continue;
+      const { appliedIndex: index, membership } = restarted;
+      disk.checkpoint({ index, term: 1, membership }, restarted.takeChanges(), () => {});
+      restarted = create();
+      restarted.restore(disk.openSnapshot() as SnapshotReader);
+    }
+    const { keys, items } = restarted;
+    const last = states.at(-1) ?? [];
+    expect(replay([], watched)).toEqual(last);
+    expect(keys.history.floor).toBe(steady.keys.history.floor);
+    expect(keys.history.bytes).toBeLessThanOrEqual(LIMIT_BYTES);
+    expect([...items.scan('replaced/')].length).toBeLessThanOrEqual(8);
+    expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
+    for (const [revision, state] of [...states.entries()].slice(keys.history.floor)) {
+      expect([...keys.scan(ALL, revision)]).toEqual(state);
+      expect(replay(state, keys.history.changes(revision, ALL))).toEqual(last);
+    }
+    const attached = keys.leases
+      .list()
+      .flatMap((lease) => keys.leases.listKeys(lease).map((key) => `${key} ${lease}`));
+    expect(attached.sort()).toEqual(
+      last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),
+    );
+  });
+  fc.assert(property);
+});
+
+it('a transaction whose result would not fit into a message changes nothing', () => {
+  const state = new ReplicatedState();
+  const reads = Array<Step>(5).fill({ type: 'get', range: ALL, returns: 'values' });
+  expect(apply(state, transactionOf(put('a', 'x'.repeat(1e6)), ...reads))).toMatchObject({
+    reason: 'tooLarge',
+  });
+  expect([...state.keys.scan(ALL)]).toEqual([]);
+});
+
+it('all bytes and all strings are keys of their own', () => {
+  const bytes = fc.oneof(
+    fc.uint8Array(),
+    fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),
+  );
+  const text = fc.string({
+    unit: fc.constantFrom('a', 'é', '\ud83d', '\udcc3', '\udca9', '\ufeff', '\ufffd'),
+  });
+  const property = fc.property(bytes, text, (array, key) => {
+    const given = Buffer.from(array).toString('latin1');
+    expect(textToBytes(bytesToText(given))).toBe(given);
+    expect(nameOfKey(bytesToText(given))).toBe(`kv/${given}`);
+    expect(keyOf(nameOfKey(key))).toBe(key);
+  });
+  fc.assert(property);
+});
