@@ -243,6 +243,34 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/replica/gossip/durable-store.property.test.ts',
     title: 'loses no acknowledged write, whichever nodes crash, and uses no event twice:',
   },
+  // A ready node has the data of its cluster.
+  {
+    name: 'conflict store: an empty node is ready at once',
+    file: 'src/replica/gossip/conflict-store-replica.ts',
+    search: "if (this.#catchUp === 'done') return",
+    replace: 'if (members.length > 0) return',
+    test: 'test/testing/simulator/conflict-store-run.test.ts',
+    title: 'keeps its promises under an operator',
+  },
+  // No event of a version vector is issued twice.
+  {
+    name: 'conflict store: a node keeps the incarnation of its directory',
+    file: 'src/replica/gossip/conflict-store-replica.ts',
+    search: 'const { incarnationId, isServed } = options.store;',
+    replace:
+      'const { isServed } = options.store, incarnationId = counters.life ?? options.store.incarnationId;',
+    test: 'test/testing/simulator/conflict-store-run.test.ts',
+    title: 'keeps its promises under an operator',
+  },
+  // A deleted value stays deleted.
+  {
+    name: 'conflict store: an old copy brings deleted keys back',
+    file: 'src/replica/gossip/conflict-store-replica.ts',
+    search: 'this.#deleted.filter(received, from)',
+    replace: 'received',
+    test: 'test/replica/gossip/maintenance.test.ts',
+    title: 'brings no deleted key back',
+  },
   // A write replaces only the versions that its context covers.
   {
     name: 'a write over HTTP replaces the siblings that have arrived since its read',

@@ -43,6 +43,8 @@ export type GossipEvent =
   | { readonly type: 'peer.met' }
   | { readonly type: 'tick.timeout' }
   | { readonly type: 'reply.timeout' }
+  /** This node is catching up or about to stop, and should not wait for its timer. */
+  | { readonly type: 'round.requested' }
   | { readonly type: 'items.changed'; readonly items: readonly Item[] }
   /** A question of the other node, with the answer of this node. */
   | {
@@ -66,10 +68,12 @@ export type GossipEvent =
 export type GossipEffect =
   | { readonly type: 'hello' }
   | { readonly type: 'push'; readonly items: readonly Item[] }
-  /** Start a round with the digest of all items. */
+  /** Start a round with the digest of all items, or of the next range of a large comparison. */
   | { readonly type: 'open'; readonly round: number }
   | { readonly type: 'ask'; readonly round: number; readonly step: number; readonly findings: Findings }
   | { readonly type: 'answer'; readonly round: number; readonly step: number; readonly findings: Findings }
+  /** The round is over. Unless it was `cut`, both nodes have all that either had in its range when it began. */
+  | { readonly type: 'ended'; readonly cut: boolean }
   /** Send the statements about tombstones. */
   | { readonly type: 'tell' }
   | { readonly type: 'timer.set'; readonly timer: GossipTimer; readonly ms: number }
@@ -135,6 +139,9 @@ export const gossipMachine = setup({
     answer: effects('step.asked', (_context, { round, step, answer }) => [
       { type: 'answer', round, step: step + 1, findings: answer },
     ]),
+    endRound: effects('step.answered', (context, event) => [
+      { type: 'ended', cut: progress(context, event).cut },
+    ]),
     tell: effects(() => [{ type: 'tell' }]),
     setStartTimer: effects(({ startDelayMs }) => [{ type: 'timer.set', timer: 'start', ms: startDelayMs }]),
     clearStartTimer: effects(() => [{ type: 'timer.clear', timer: 'start' }]),
@@ -170,6 +177,7 @@ export const gossipMachine = setup({
     'start.timeout': {},
     'tick.timeout': {},
     'reply.timeout': {},
+    'round.requested': {},
     'items.changed': {
       description: 'The other node may not have started yet. A comparison will find what it lacks.',
     },
@@ -204,6 +212,7 @@ export const gossipMachine = setup({
           exit: 'clearTickTimer',
           on: {
             'tick.timeout': { target: 'comparing', actions: 'beginRound' },
+            'round.requested': { target: 'comparing', actions: 'beginRound' },
             'step.asked': {
               actions: ['drawWait', 'answer', 'setTickTimer'],
               description: 'The other node has started a round, so this one can wait longer with its own.',
@@ -221,9 +230,9 @@ export const gossipMachine = setup({
                 guard: 'isEndOfPart',
                 target: 'comparing',
                 reenter: true,
-                actions: ['beginRound', 'tell'],
+                actions: ['endRound', 'beginRound', 'tell'],
               },
-              { guard: 'isEnd', target: 'idle', actions: 'tell' },
+              { guard: 'isEnd', target: 'idle', actions: ['endRound', 'tell'] },
               { guard: 'isRepair', target: 'repairing', actions: ['advance', 'ask'] },
               { actions: ['advance', 'ask', 'setReplyTimer'] },
             ],
@@ -237,8 +246,8 @@ export const gossipMachine = setup({
           on: {
             'step.answered': [
               { guard: 'isStale' },
-              { guard: 'isEndOfPart', target: 'comparing', actions: ['beginRound', 'tell'] },
-              { guard: 'isEnd', target: 'idle', actions: 'tell' },
+              { guard: 'isEndOfPart', target: 'comparing', actions: ['endRound', 'beginRound', 'tell'] },
+              { guard: 'isEnd', target: 'idle', actions: ['endRound', 'tell'] },
               { actions: ['advance', 'ask', 'setReplyTimer'] },
             ],
             'reply.timeout': { target: 'idle' },

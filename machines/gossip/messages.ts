@@ -1,4 +1,6 @@
+import type { VersionVector } from '../clocks/version-vector.ts';
 import type { Item } from '../conflict-store/items.ts';
+import type { Lineage } from '../register/lineage.ts';
 
 /**
  * The messages between the nodes of the conflict store. The id of an item (`itemId`) is a letter for its mode, and
@@ -16,6 +18,29 @@ export type LinkFields = {
   readonly to: number;
   /** How many batches of statements the sender has sent to the receiver, including this message. */
   readonly fence: number;
+  /** The digest of the sender's metadata. The receiver accepts items only after it has merged that metadata. */
+  readonly digest: string;
+};
+
+/** What all nodes of a cluster share, apart from their items. */
+export type Metadata = {
+  /** A random name, chosen when all initial members have met; null until this node has learnt it. */
+  readonly id: string | null;
+  /** How often each node was added or removed. An odd number means that it is a member. */
+  readonly memberships: VersionVector;
+  readonly lineage: Lineage;
+};
+
+/** The state of a node as a whole. */
+export type Summary = {
+  /** The events that it has merged (src/replica/gossip/node-clock.ts). */
+  readonly clock: VersionVector;
+  /** Whether it has ever caught up with the cluster since it started empty. */
+  readonly isFilled: boolean;
+  /** The latest timestamp of a removed tombstone that it knows of, in seconds; null for none. */
+  readonly removedTs: number | null;
+  /** The number of its items. */
+  readonly size: number;
 };
 
 /** A range of items: all whose hashed id starts with these hexadecimal digits, at most 8. */
@@ -56,8 +81,9 @@ export type Stage = 'ripe' | 'condemned';
 export type Statement = readonly [id: string, hash: string, stage: Stage];
 
 export type GossipMessage = LinkFields &
+  /** With epoch 0, it only asks for the hello of the receiver. */
   (
-    | { readonly type: 'gossip.hello' }
+    | { readonly type: 'gossip.hello'; readonly metadata: Metadata }
     /** What has changed at the sender in its last turn. */
     | { readonly type: 'gossip.push'; readonly items: readonly Item[] }
     /** A question of the node that has started the round. The first one has step 0. */
@@ -68,7 +94,10 @@ export type GossipMessage = LinkFields &
         readonly round: number;
         readonly step: number;
         readonly view: readonly number[];
+        readonly summary: Summary;
       } & Findings)
+    /** The sender has compared all items, so the receiver has merged all events of this clock. */
+    | { readonly type: 'gossip.synced'; readonly clock: VersionVector }
     /** Statements that are valid for these incarnations of all nodes. */
     | {
         readonly type: 'gossip.tell';

@@ -1,3 +1,4 @@
+import type { VectorEntry } from '../clocks/version-vector.ts';
 import { canonical, type Json } from '../json.ts';
 
 /** The latest write or deletion of a key, where the last writer wins. */
@@ -7,6 +8,8 @@ export type LwwEntry = {
   readonly deleted: boolean;
   /** Null if `deleted`. */
   readonly value: Json;
+  /** Identifies a write of a node with a disk, so that nodes recognize it after its deletion. Clients never see it. */
+  readonly event?: VectorEntry;
 };
 
 /**
@@ -22,7 +25,11 @@ export type LwwEntry = {
 export function compareEntries(a: LwwEntry, b: LwwEntry): number {
   if (a.ts !== b.ts) return a.ts < b.ts ? -1 : 1;
   if (a.deleted !== b.deleted) return a.deleted ? 1 : -1;
-  const [first, second] = [canonical(a.value), canonical(b.value)];
+  return compareTexts(a.value, b.value) || compareTexts(a.event ?? 0, b.event ?? 0);
+}
+
+function compareTexts(a: Json, b: Json): number {
+  const [first, second] = [canonical(a), canonical(b)];
   if (first === second) return 0;
   return first < second ? -1 : 1;
 }

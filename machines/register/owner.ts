@@ -1,13 +1,14 @@
 import { type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 import { fraction, nextRandom, type RandomState } from '../random.ts';
+import { type Lineage, parseActor } from './lineage.ts';
 
 /**
  * The actors of version vectors. Two writes must never have the same event, so each actor has one owner, which never
  * uses a number twice:
  *
  * - In a cluster, the actors of node n1 are `n1@L`, `n1@L/2`, `n1@L/3` and so on. L is a random name, which the node
- *   draws when it starts without its memory. All events of L are numbered in ascending order, with gaps, whatever
- *   their key.
+ *   draws at every start, because its directory may be an old copy. All events of L are numbered in ascending order,
+ *   with gaps, whatever their key.
  * - On a single node, the actors are its clients. From the 17th client of a key on, they are the node itself: `n1`,
  *   `n1/2` and so on. Each actor counts its events of the key.
  *
@@ -15,8 +16,9 @@ import { fraction, nextRandom, type RandomState } from '../random.ts';
  */
 export type Owner = {
   readonly node: string;
-  /** All nodes of the cluster, including this one. */
-  readonly cluster: readonly string[];
+  /** All nodes of the cluster, including this one; null if nodes can be added and removed. */
+  readonly cluster: readonly string[] | null;
+  readonly lineage: Lineage;
   /** L, as above: letters and digits. */
   readonly incarnationId: string;
   /**
@@ -34,11 +36,10 @@ export const MAX_NAMES = 16;
 
 /** The smallest gap between two event numbers. */
 const GAP = 4096;
-const ACTOR = /^(.+)@([0-9A-Za-z]+)(?:\/(?:[2-9]|[1-9][0-9]{1,8}))?$/s;
 
-/** Whether this is the only node. */
+/** Whether this is the only node, and will remain so. */
 export function isAlone({ cluster }: Owner): boolean {
-  return cluster.length === 1;
+  return cluster?.length === 1;
 }
 
 /** The owner's nth actor, from 1. On a single node, clients come before these. */
@@ -51,7 +52,7 @@ export function ownActor(owner: Owner, n: number): string {
 export function isOwn(owner: Owner, actor: string): boolean {
   if (isAlone(owner)) return true;
   const first = ownActor(owner, 1);
-  return actor === first || (actor.startsWith(`${first}/`) && ACTOR.test(actor));
+  return actor === first || (actor.startsWith(`${first}/`) && parseActor(actor) !== null);
 }
 
 /**
@@ -72,7 +73,7 @@ export function plausible(
   const sorted = vectorOf(context);
   if (!isAlone(owner)) {
     return sorted.filter(([actor, count]) =>
-      isOwn(owner, actor) ? count <= (known.get(actor) ?? 0) : owner.cluster.includes(nodeOf(actor)),
+      isOwn(owner, actor) ? count <= (known.get(actor) ?? 0) : canExist(actor, owner),
     );
   }
   let room = MAX_NAMES - known.size;
@@ -83,9 +84,9 @@ export function plausible(
   });
 }
 
-/** The node that an actor of a cluster belongs to; an empty text if there is none. */
-function nodeOf(actor: string): string {
-  return ACTOR.exec(actor)?.[1] ?? '';
+/** Whether a node of the owner's cluster can have this actor. */
+function canExist(actor: string, { cluster }: Owner): boolean {
+  return cluster === null || cluster.includes(parseActor(actor)?.node ?? '');
 }
 
 /**

@@ -84,7 +84,10 @@ export const siblingsRegisterMachine = setup({
     ]),
   },
   guards: {
-    isNews: guard('versions.merged', ({ versions }, event) => merge(versions, event.versions) !== versions),
+    isNews: guard(
+      'versions.merged',
+      ({ versions }, event) => merge(versions, event.versions, event.owner.lineage) !== versions,
+    ),
     hasNone: guard(({ versions }) => read(versions).length === 0),
     hasOne: guard(({ versions }) => read(versions).length === 1),
   },

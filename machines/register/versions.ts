@@ -1,6 +1,7 @@
 import { InvariantViolation } from '../assert.ts';
 import { join, type VectorEntry, type VersionVector } from '../clocks/version-vector.ts';
 import type { Json } from '../json.ts';
+import { includes, type Lineage, NO_LINEAGE, parseActor, prune } from './lineage.ts';
 import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
 
 /**
@@ -61,31 +62,30 @@ export function write(
   owner: Owner,
 ): Minted {
   const seen = plausible(context, countsOf(versions), owner);
-  return mint(cover(versions, seen), seen, client, owner, (vc) => ({ value, vc }));
+  return mint(cover(versions, seen, owner), seen, client, owner, (vc) => ({ value, vc }));
 }
 
 /** Deletes the versions that the context covers. Without a context it deletes nothing. */
 export function remove(versions: Versions, context: VersionVector, client: string, owner: Owner): Minted {
   const seen = plausible(context, countsOf(versions), owner);
-  return mint(cover(versions, seen), seen, client, owner, () => null);
+  return mint(cover(versions, seen, owner), seen, client, owner, () => null);
 }
 
 /**
  * For each actor, keeps the later event. If either side knows that its version was replaced, it is. Commutative,
  * associative and idempotent.
  *
+ * @param lineage tells which actors continue those of earlier incarnations, and so take their place
  * @returns `a` itself if `b` adds nothing
  */
-export function merge(a: Versions, b: Versions): Versions {
+export function merge(a: Versions, b: Versions, lineage: Lineage = NO_LINEAGE): Versions {
   const slots = new Map(a.map((slot) => [slot.actor, slot]));
-  let changed = false;
   for (const slot of b) {
     const known = slots.get(slot.actor);
-    if (known !== undefined && !isLater(slot, known)) continue;
-    slots.set(slot.actor, slot);
-    changed = true;
+    if (known === undefined || isLater(slot, known)) slots.set(slot.actor, slot);
   }
-  return changed ? inOrder(slots.values()) : a;
+  const merged = keepLatest(slots, lineage);
+  return merged.length === a.length && merged.every((slot, i) => slot === a[i]) ? a : merged;
 }
 
 /**
@@ -96,11 +96,14 @@ export function merge(a: Versions, b: Versions): Versions {
  * again, with another of its actors.
  */
 export function mergeAtOwner(versions: Versions, other: Versions, owner: Owner): Merged {
-  const merged = merge(versions, other);
+  const merged = merge(versions, other, owner.lineage);
   if (merged === versions || isAlone(owner)) return { versions: merged, vc: null };
-  const counts = countsOf(merged);
-  const buried = versions.flatMap(({ actor, count, version }) =>
-    version !== null && isOwn(owner, actor) && counts.get(actor) !== count ? [version] : [],
+  const counts = countsOf(versions);
+  const invented = merged.filter(({ actor, count }) => isOwn(owner, actor) && counts.get(actor) !== count);
+  const buried = read(
+    versions.filter((slot) =>
+      invented.some((later) => includes(eventOf(later), eventOf(slot), owner.lineage)),
+    ),
   );
   return buried.reduce<Merged>(
     (now, { value, vc }) => mint(now.versions, vc, owner.node, owner, (again) => ({ value, vc: again })),
@@ -115,10 +118,11 @@ function isLater(a: Slot, b: Slot): boolean {
 }
 
 /** Removes the versions that the context covers. If one of them arrives later, it is removed then. */
-function cover(versions: Versions, context: VersionVector): Versions {
+function cover(versions: Versions, context: VersionVector, { lineage }: Owner): Versions {
   return merge(
     versions,
     context.map(([actor, count]) => ({ actor, count, version: null })),
+    lineage,
   );
 }
 
@@ -131,9 +135,9 @@ function mint(
 ): Minted {
   const slots = new Map(versions.map((slot) => [slot.actor, slot]));
   const [actor, count] = nextEvent(slots, seen, client, owner);
-  const vc = join(seen, [[actor, count]]);
+  const vc = join(prune(seen, owner.lineage), [[actor, count]]);
   slots.set(actor, { actor, count, version: versionOf(vc) });
-  return { versions: inOrder(slots.values()), vc };
+  return { versions: keepLatest(slots, owner.lineage), vc };
 }
 
 /**
@@ -150,12 +154,21 @@ function nextEvent(
   // At least one of these is new to the key.
   const own = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, i + 1));
   const isNamed = isAlone(owner) && (slots.has(client) || slots.size < MAX_NAMES);
+  // An actor also continues those of earlier incarnations, which may still have their versions.
+  const occupied = new Set([...slots.values()].map((slot) => findHeir(slot, owner)));
   for (const actor of [...(isNamed ? [client] : []), ...own.filter((name) => observed.has(name)), ...own]) {
     const slot = slots.get(actor);
     const count = numberAfter(slot?.count ?? 0, owner);
-    if (slot?.version == null && count !== null) return [actor, count];
+    if (slot?.version == null && count !== null && !occupied.has(actor)) return [actor, count];
   }
   throw new InvariantViolation(`${owner.node} has no actor left for an event above ${owner.floor}`);
+}
+
+/** The owner's actor whose next event would include the version of this slot; null if there is none. */
+function findHeir(slot: Slot, owner: Owner): string | null {
+  if (slot.version === null || !slot.actor.startsWith(`${owner.node}@`)) return null;
+  const heir = ownActor(owner, 1) + (parseActor(slot.actor)?.suffix ?? '');
+  return includes([heir, owner.floor + 1], eventOf(slot), owner.lineage) ? heir : null;
 }
 
 /** The number of an actor's next event, after the event `last`; null if there is none. */
@@ -166,9 +179,16 @@ function numberAfter(last: number, owner: Owner): number | null {
 }
 
 function countsOf(versions: Versions): ReadonlyMap<string, number> {
-  return new Map(versions.map(({ actor, count }) => [actor, count]));
+  return new Map(versions.map(eventOf));
 }
 
-function inOrder(slots: Iterable<Slot>): Versions {
-  return [...slots].sort((a, b) => (a.actor < b.actor ? -1 : 1));
+/** The latest event of a slot's actor. */
+export function eventOf({ actor, count }: Slot): VectorEntry {
+  return [actor, count];
+}
+
+/** Orders slots by their actors, and drops those whose place a later incarnation has taken. */
+function keepLatest(slots: ReadonlyMap<string, Slot>, lineage: Lineage): Versions {
+  const ordered = [...slots.values()].sort((a, b) => (a.actor < b.actor ? -1 : 1));
+  return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor) as Slot);
 }

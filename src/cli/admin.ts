@@ -12,7 +12,7 @@ import {
   type Transport,
   transferLeadership,
 } from '../stores/raft/admin/changes.ts';
-import { connectHttp } from '../stores/raft/admin/http-transport.ts';
+import { httpTransport, identifyStore } from '../stores/raft/admin/http-transport.ts';
 import { formatBytes } from '../util/format.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import {
@@ -75,6 +75,8 @@ Examples:
   npx actorum admin transfer n2 --via http://127.0.0.1:7070
   npx actorum admin remove n3 --via http://127.0.0.1:7070
   npx actorum admin recover data/n1 data/n2                    (all nodes stopped; the others are lost)
+
+The conflict store has the actions members, add and remove (docs/conflict-store.md).
 
 Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.`,
   );
@@ -179,20 +181,20 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   const options = readOptions(args);
   if (options === null) return 0;
   if ('directories' in options) return (await import('./recover.ts')).recoverCluster(options);
-  let transport: Transport;
+  let store: 'raft' | 'conflict';
   try {
-    transport = await connectHttp(options.address);
+    store = await identifyStore(options.address);
   } catch (error) {
     if (isUsageError(error)) throw error;
     return fail(options, 0, `cannot connect to ${options.address.url}: ${(error as Error).message}`);
   }
   try {
-    if (options.action === 'init' || options.action === 'compact') {
-      const answer = await postToNode(options);
+    if (store === 'conflict' || options.action === 'init' || options.action === 'compact') {
+      const answer = await (store === 'conflict' ? askConflictStore(options) : postToNode(options));
       process.stdout.write(`${options.isJson ? JSON.stringify(answer) : describe(answer)}\n`);
       return 0;
     }
-    const members = await carryOut(options, transport);
+    const members = await carryOut(options, httpTransport(options.address));
     process.stdout.write(options.isJson ? `${JSON.stringify(asJson(members))}\n` : table(members));
     return 0;
   } catch (error) {
@@ -202,14 +204,36 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
 }
 
 type NodeAnswer =
+  | { readonly nodes: readonly string[]; readonly unreachable: readonly string[] }
   | { readonly founded: boolean }
   | { readonly beforeBytes: number; readonly afterBytes: number };
 
 /** Carries out an action that concerns only the asked node. */
-async function postToNode({ action, address, timeoutMs }: AdminOptions): Promise<NodeAnswer> {
-  if (action === 'compact') progress()('copying the data of the node');
-  const request = { ...address, method: 'POST', body: {}, timeoutMs };
-  const { status, body } = await requestJson(`${address.url}/${action}`, request).catch((error: Error) => {
+function postToNode(options: AdminOptions): Promise<NodeAnswer> {
+  if (options.action === 'compact') progress()('copying the data of the node');
+  return askNode(options, options.action, {});
+}
+
+/** Shows or changes the members of the conflict store. The asked node decides alone, and tells the others. */
+function askConflictStore(options: AdminOptions): Promise<NodeAnswer> {
+  const { action, change, address } = options;
+  if (action === 'members') return askNode(options, 'members', null);
+  if ((action === 'add' || action === 'remove') && change.learners === undefined)
+    return askNode(options, 'members', change);
+  throw new UsageError(
+    `${address.url} is a node of the conflict store, and ${action === 'add' ? '--learner' : action} is for the Raft store`,
+    'the conflict store has the actions members, add and remove',
+  );
+}
+
+/** @param posted the body of a POST request; null for a GET request */
+async function askNode(
+  { address, timeoutMs }: AdminOptions,
+  path: string,
+  posted: object | null,
+): Promise<NodeAnswer> {
+  const request = { ...address, timeoutMs, ...(posted !== null && { method: 'POST', body: posted }) };
+  const { status, body } = await requestJson(`${address.url}/${path}`, request).catch((error: Error) => {
     throw new AdminError(0, `${error.message}; the node may still complete it`);
   });
   if (status === 200) return body as NodeAnswer;
@@ -218,6 +242,10 @@ async function postToNode({ action, address, timeoutMs }: AdminOptions): Promise
 }
 
 function describe(answer: NodeAnswer): string {
+  if ('nodes' in answer)
+    return answer.nodes
+      .map((name) => (answer.unreachable.includes(name) ? `${name}  unreachable` : name))
+      .join('\n');
   if ('founded' in answer) return answer.founded ? 'The cluster is founded.' : 'The cluster exists already.';
   return `The files of the node had ${formatBytes(answer.beforeBytes)}, and now have ${formatBytes(answer.afterBytes)}.`;
 }

@@ -20,6 +20,7 @@ function isEntry(value: unknown): boolean {
   if (!isFields(value)) return false;
   const { ts, deleted } = value;
   if (typeof ts !== 'number' || !(ts >= 0 && ts <= MAX_TIMESTAMP_SECONDS)) return false;
+  if (value.event !== undefined && !isEvent(value.event)) return false;
   return deleted === true ? value.value === null : deleted === false && isStorable(value.value);
 }
 
@@ -27,11 +28,11 @@ function isSlot(slot: Fields): boolean {
   if (!isEventCount(slot.count)) return false;
   const { version } = slot;
   if (version === null) return true;
-  return isFields(version) && isStorable(version.value) && isOrdered(version.vc, ([actor]) => actor, isPair);
+  return isFields(version) && isStorable(version.value) && isOrdered(version.vc, ([actor]) => actor, isEvent);
 }
 
-function isPair(pair: Fields): boolean {
-  return Array.isArray(pair) && pair.length === 2 && isEventCount(pair[1]);
+function isEvent(value: unknown): boolean {
+  return isTuple(value, 2) && typeof value[0] === 'string' && isEventCount(value[1]);
 }
 
 /** Whether a list is not empty, has only valid elements, and is in ascending order of their actors' names. */
@@ -66,10 +67,11 @@ const RANGE = /^[0-9a-f]{0,8}$/;
 
 /** Checks the fields of each type, except for those of `LinkFields`. */
 const SHAPES: { readonly [T in GossipType]: (body: Fields) => boolean } = {
-  'gossip.hello': () => true,
+  'gossip.hello': (body) => isMetadata(body.metadata),
   'gossip.push': (body) => isListOf(body.items, isItem),
   'gossip.compare': isStep,
-  'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount),
+  'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount) && isSummary(body.summary),
+  'gossip.synced': (body) => isListOf(body.clock, isEvent),
   'gossip.tell': (body) =>
     isCount(body.number) && isListOf(body.view, isCount) && isListOf(body.statements, isStatement),
   'gossip.told': (body) => isCount(body.number) && isListOf(body.refused, isId),
@@ -84,7 +86,28 @@ export const GOSSIP_SHAPES: ReadonlyMap<string, (body: Fields) => boolean> = new
 );
 
 function isLinked(body: Fields): boolean {
-  return isCount(body.epoch) && isCount(body.to) && isCount(body.fence);
+  return isCount(body.epoch) && isCount(body.to) && isCount(body.fence) && isDigest(body.digest);
+}
+
+function isMetadata(value: unknown): boolean {
+  if (!isFields(value)) return false;
+  const { id, memberships, lineage } = value;
+  return (
+    (id === null || typeof id === 'string') &&
+    isOrdered(memberships, ([node]) => node, isEvent) &&
+    isFields(lineage) &&
+    Object.values(lineage).every(isEvent)
+  );
+}
+
+function isSummary(value: unknown): boolean {
+  return (
+    isFields(value) &&
+    isListOf(value.clock, isEvent) &&
+    typeof value.isFilled === 'boolean' &&
+    (value.removedTs === null || typeof value.removedTs === 'number') &&
+    isCount(value.size)
+  );
 }
 
 function isStep(body: Fields): boolean {

@@ -33,6 +33,9 @@ export type NodeStorage = {
   close(): Promise<void>;
 };
 
+/** Checks a directory before anything is written to it, and throws to refuse it. */
+type Accept = (superblock: Superblock) => void | Promise<void>;
+
 /** Storage that is lost when the process ends. */
 export function volatileStorage(): NodeStorage {
   return {
@@ -57,7 +60,7 @@ export async function directoryStorage(
   path: string,
   workload: Workload,
   warn: (text: string) => void,
-  accept?: (superblock: Superblock) => void,
+  accept?: Accept,
 ): Promise<NodeStorage> {
   const { engine, measure, fillBallast, flush, shrink, close } = await partOfPackage(() =>
     openDirectory(path, accept),
@@ -122,6 +125,7 @@ export async function directoryStorage(
  * Opens a data directory for a command.
  * @param option what errors call the directory
  * @param refusesAtOnce a directory of another workload gives null, and stays unchanged. Otherwise `open` refuses it
+ * @param check with `refusesAtOnce`, a further reason to refuse the directory
  * @returns null if the data is damaged; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
@@ -129,10 +133,17 @@ export async function openStorage(
   dataDir: string,
   workload: Workload,
   log: Pick<Logger, 'warn' | 'error'>,
-  { option = '--data-dir', refusesAtOnce = false } = {},
+  {
+    option = '--data-dir',
+    refusesAtOnce = false,
+    check,
+  }: { option?: string; refusesAtOnce?: boolean; check?: Accept } = {},
 ): Promise<NodeStorage | null> {
   try {
-    const accept = (superblock: Superblock) => checkWorkload(superblock, workload);
+    const accept: Accept = (superblock) => {
+      checkWorkload(superblock, workload);
+      return check?.(superblock);
+    };
     return await directoryStorage(dataDir, workload, log.warn, refusesAtOnce ? accept : undefined);
   } catch (error) {
     if (!isStorageError(error)) throw error;

@@ -15,8 +15,10 @@ import type { RequestsSettings } from './raft/requests.ts';
 export type StoreOptions = {
   /** How `kv_` requests resolve conflicts at first: by timestamp or by version vector. `set_mode` changes it. */
   readonly mode: Mode;
-  /** A fresh id for this node in version vectors. Ignored if the node already has such an id on disk. */
+  /** A random name for this start of the node: letters and digits. */
   readonly incarnationId: string;
+  /** True for a node of `actorum serve`: its members can change, and it may contact them before they run. */
+  readonly isServed?: boolean;
   /** The state loaded from disk at start-up: null if the disk was empty, omitted if the node has no disk. */
   readonly restored?: Restored['store'];
   /** The interval between anti-entropy rounds with each peer. */

@@ -1,21 +1,30 @@
+import type { FastifyRequest } from 'fastify';
+import * as v from 'valibot';
+import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
-import { notSupported, unavailable } from '../actors/model/errors.ts';
+import { malformed, notSupported, operationFailed, unavailable } from '../actors/model/errors.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
+import { parseJsonBody } from './http/headers.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
-import { addConflictRoutes } from './routes/conflict-routes.ts';
+import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
 import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import type { UserCode } from './running-node.ts';
 
 const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --workload for those';
 const NO_LEADER = 'the conflict store has no leader: each node accepts writes';
-const FIXED_MEMBERS =
-  'the nodes of the conflict store are fixed; name all of them in --cluster at the first start';
 const NO_CONSENSUS = 'the conflict store has no transactions and no leases; they need the Raft store';
+const NO_JOIN =
+  'a new node of the conflict store names all members in --cluster, and "actorum admin add" adds it';
 const NO_BACKUP =
-  'the conflict store has no backup, because no node knows the whole state; copy the keys with GET /kv. ' +
-  'A node with an empty directory gets them from the others';
+  'the conflict store is backed up by a snapshot of a data directory; see "Backup and restore" in docs/conflict-store.md';
+
+const NAMES = v.optional(v.array(v.string()), []);
+const CHANGE = v.pipe(
+  v.strictObject({ add: NAMES, remove: NAMES }),
+  v.check(({ add, remove }) => add.length + remove.length > 0 && !add.some((name) => remove.includes(name))),
+);
 
 /** Routes that the conflict store does not support. Maps each URL pattern to the error message for the client. */
 const REFUSED_ROUTES = {
@@ -23,10 +32,10 @@ const REFUSED_ROUTES = {
   '/actors/*': NO_ACTORS,
   '/outbox': NO_ACTORS,
   '/leader': NO_LEADER,
-  '/peers': FIXED_MEMBERS,
   '/txn': NO_CONSENSUS,
   '/leases': NO_CONSENSUS,
   '/leases/*': NO_CONSENSUS,
+  '/peers': NO_JOIN,
   '/backup': NO_BACKUP,
   '/restore': NO_BACKUP,
 };
@@ -64,6 +73,9 @@ export function conflictBackend(node: ConflictNode, { types, executor }: UserCod
       gauge('healthy', '0 if the node has failed', () => (node.failure === null ? 1 : 0));
       gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
       gauge('conflict_store_keys', 'Keys on this node, tombstones included', () => node.size);
+      gauge('conflict_store_ready', '1 if the node has caught up with its cluster', () =>
+        node.obstacle === null ? 1 : 0,
+      );
       addDiskMetrics(registry, () => node.disk?.use);
       latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
       addPeerMetrics(registry, () => node.peers());
@@ -73,21 +85,34 @@ export function conflictBackend(node: ConflictNode, { types, executor }: UserCod
 }
 
 function addNodeRoutes(routes: RouteContext, node: ConflictNode): void {
-  const { id, mode, nodes } = node;
+  const { id, mode } = node;
   const health = () => {
     if (node.failure !== null) throw unavailable(node.failure);
     return { node: id, store: 'conflict', mode };
   };
   const ready = () => {
     if (routes.closing.aborted) throw unavailable('this node is shutting down');
+    const obstacle = node.failure ?? node.obstacle;
+    if (obstacle !== null) throw unavailable(obstacle);
     return health();
   };
   const members = () => {
     const unreachable = node.peers().filter(({ isConnected }) => !isConnected);
-    return { store: 'conflict', mode, nodes, unreachable: unreachable.map((peer) => peer.id) };
+    return { store: 'conflict', mode, nodes: node.nodes, unreachable: unreachable.map((peer) => peer.id) };
+  };
+  const changeMembers = (request: FastifyRequest) => {
+    health();
+    const change = v.safeParse(CHANGE, parseJsonBody(request));
+    if (!change.success)
+      throw malformed(
+        'the conflict store takes the lists "add" and "remove", with different nodes, such as {"remove": ["n3"]}',
+      );
+    const text = node.changeMembers(change.output.add, change.output.remove);
+    if (text !== null) throw operationFailed({ code: ERROR.abort, text });
+    return whenDurable(node, '', members());
   };
   const everybody = { GET: null } as const;
   addResource(routes, '/health', { GET: health }, everybody);
   addResource(routes, '/ready', { GET: ready }, everybody);
-  addResource(routes, '/members', { GET: members, POST: refusing(FIXED_MEMBERS) });
+  addResource(routes, '/members', { GET: members, POST: changeMembers }, { POST: 'admin' });
 }

@@ -72,7 +72,7 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
   if (serving === null) throw new Error(problems.join('; '));
   const { id, url, close } = serving;
   serving.failures.subscribe(log.error);
-  const failure = await serving.ready();
+  const failure = await (serving.started ?? serving.ready)();
   if (failure !== null) {
     await close();
     throw new Error(failure);

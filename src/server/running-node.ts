@@ -34,6 +34,8 @@ export type Serving = Omit<HttpServer, 'close'> & {
   readonly failures: Observable<string>;
   /** Resolves with null when the node can serve requests, or with the reason why it never will. */
   ready(): Promise<string | null>;
+  /** Like `ready`, for a node that also serves alone: does not wait for peers that it cannot reach. */
+  started?(): Promise<string | null>;
   /** Shuts down gracefully: hands this node's actors over to other nodes, and finishes the requests in flight. */
   close(): Promise<void>;
 };

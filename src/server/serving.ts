@@ -9,13 +9,14 @@ import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { reserveOf } from '../storage/files/disk-space.ts';
 import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
+import { checkDirectory } from '../stores/conflict/directory.ts';
 import { httpTransport } from '../stores/raft/admin/http-transport.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from '../stores/raft/joining.ts';
 import { NetworkNode } from '../stores/raft/network-node.ts';
 import type { Invitation } from '../stores/raft/served-node.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
-import { openTcp } from '../transport/tcp.ts';
+import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { conflictBackend } from './conflict-backend.ts';
 import type { ServeOptions } from './options.ts';
@@ -202,7 +203,7 @@ function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): 
 }
 
 /**
- * Starts a node of the leaderless conflict store. The node needs no quorum, so it is ready immediately.
+ * Starts a node of the leaderless conflict store. It answers at once, and is ready when it has caught up.
  * @see serve
  */
 async function serveConflictStore(
@@ -212,52 +213,63 @@ async function serveConflictStore(
   log: Logger,
 ): Promise<Serving | null> {
   const { id, members, dataDir, formatOption } = options;
+  const label = { mode: settings.mode, clusterName: options.clusterName };
+  // The name includes the mode, so that the transport rejects peers that are configured differently.
+  const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode})`;
+  const connect = (onMessages: TransportOptions['onMessages']) =>
+    openTransport(options, members, {
+      id,
+      cluster: clusterName,
+      onMessages,
+      onWarning() {},
+      onAddresses() {},
+    });
   const storage = await openStorage(dataDir, 'lww-kv', log, {
     option: formatOption('dataDir'),
     refusesAtOnce: true,
+    check: (superblock) =>
+      checkDirectory(superblock, { ...label, id, members: Object.keys(members), formatOption, connect }),
   });
   if (storage === null) return null;
-  // Membership is fixed at the first start. If the options list no members, use those stored in the data directory. If
-  // they list different members, `open` fails.
-  const nodes =
-    Object.keys(members).length === 0 ? (storage.identity?.cluster ?? [id]) : listMemberNames(members, id);
+  const closeStorage = async (error: unknown) => {
+    await storage.close();
+    throw error;
+  };
+  if (storage.identity === null)
+    await refuseSecondCluster({ ...options, clusterName }, log).catch(closeStorage);
+  const nodes = storage.identity?.cluster ?? listMemberNames(members, id);
   const disk = await open(storage, id, nodes, log);
   if (disk === null) return null;
-  // Include the mode and the members in the cluster name, so that the transport rejects peers that are
-  // configured differently.
-  const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode} on ${nodes.toSorted().join(', ')})`;
   let node: ConflictNode | null = null;
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
     onMessages: (lines, from) => node?.receive(lines, from),
+    isMember: (name) => node?.nodes.includes(name) ?? true,
     onWarning: log.warn,
     onInfo: log.info,
-  }).catch(async (error) => {
-    await storage.close();
-    throw error;
-  });
+  }).catch(closeStorage);
   const running = new ConflictNode({
     ...settings,
     id,
     nodes,
-    clusterName,
+    clusterName: options.clusterName,
     storage: disk,
     space: storage.space,
     transport,
   });
   node = running;
   running.notices.subscribe((notice) => logNotice(log, notice));
-  const otherMode = settings.mode === 'lww' ? 'vv' : 'lww';
-  if (running.hasKeys(otherMode))
-    log.warn(
-      `${dataDir} has keys of mode ${otherMode}, which clients see only with ${formatOption('mode')} ${otherMode}`,
-    );
   const stop = async () => {
     await running.close();
     await transport.close();
     await storage.close();
   };
+  if (running.failure !== null) {
+    log.error(`${formatOption('dataDir')} ${dataDir}: ${running.failure}`);
+    await stop();
+    return null;
+  }
   const httpServer = await openInterface(options, conflictBackend(running, code), code, log).catch(
     async (error) => {
       await stop();
@@ -269,9 +281,23 @@ async function serveConflictStore(
     id,
     store: dataDir,
     failures: running.failures,
-    ready: async () => running.failure,
-    close: () => httpServer.close().then(stop),
+    started: () => running.waitFor(({ state }) => state !== 'syncing'),
+    ready: () => running.waitFor(({ state }) => state === 'ready'),
+    async close() {
+      await httpServer.close();
+      await running.handOver(options.stopTimeoutMs);
+      await stop();
+    },
   };
+}
+
+/** A conflict store may have grown out of a single node, whose options then do not name its peers. */
+async function refuseSecondCluster(options: ServeOptions, log: Logger): Promise<void> {
+  if (!(await isExpected(options, log))) return;
+  throw new UsageError(
+    `${options.dataDir} is empty, and other nodes expect ${options.id} as a member of their cluster`,
+    `name all members in ${options.formatOption('cluster')}`,
+  );
 }
 
 /**
@@ -355,7 +381,7 @@ function isMember(node: NetworkNode): boolean {
 async function openTransport(
   { dataDir, listen, isAnyPort, members, tls, secrets, formatOption }: ServeOptions,
   peers: Addresses,
-  options: TransportOptions,
+  options: TransportOptions & Pick<TcpOptions, 'onAddresses'>,
 ): Promise<PeerTransport> {
   const file = join(dataDir, FILE);
   const onAddresses = (addresses: Addresses) => {
@@ -370,12 +396,12 @@ async function openTransport(
   const address = Object.hasOwn(members, options.id) ? members[options.id] : undefined;
   const open = (listenAddress: string) =>
     openTcp({
+      onAddresses,
       ...options,
       listen: listenAddress,
       address,
       tls: secrets === null ? tls : { secrets },
       peers: known,
-      onAddresses,
     });
   try {
     return await open(listen).catch((error: Error) => {

@@ -58,7 +58,7 @@ export const BLIND: Observation = { context: [], past: new Set() };
 export function newWorld(nodes: number): World {
   const cluster = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const replicas = cluster.map((node, i) => ({
-    owner: { node, cluster, incarnationId: FIRST_INCARNATION, floor: 0 },
+    owner: { node, cluster, lineage: {}, incarnationId: FIRST_INCARNATION, floor: 0 },
     random: i,
     versions: NO_VERSIONS,
     known: new Set<EventId>(),

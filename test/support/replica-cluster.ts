@@ -46,6 +46,8 @@ const START_MS = 1_700_000_000_000;
 export class ReplicaCluster {
   readonly schedule = new Schedule();
   readonly names: readonly string[];
+  /** The log lines of all nodes. */
+  readonly notices: string[] = [];
   networkFaults: NetworkFaults = CALM;
   /** Links that drop all messages, by sender and receiver: `n1 n2`. */
   readonly cut = new Set<string>();
@@ -106,6 +108,7 @@ export class ReplicaCluster {
     const hasDisk = this.#options.syncMs !== null;
     const streams = new Streams();
     listen(streams.steps, (step) => this.onStep(name, step));
+    listen(streams.notices, ({ text }) => void this.notices.push(text));
     const replica = new ConflictStoreReplica(
       name,
       this.names,

@@ -49,6 +49,12 @@ export class StoreDisk implements Disk {
     this.#written = [];
   }
 
+  /** Replaces the content of the disk with a copy, or with nothing. */
+  replace(copy: Restored['store']): void {
+    this.#isUsed = copy !== null;
+    this.#durable = { items: new Map(copy?.items), counters: { ...copy?.counters } };
+  }
+
   /** A copy of the content of the disk. */
   get restored(): Restored['store'] {
     if (!this.#isUsed) return null;

@@ -1,5 +1,6 @@
 import { EMPTY_VECTOR, join, type VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Json } from '../../../machines/json.ts';
+import { NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { Owner } from '../../../machines/register/owner.ts';
 import { type SiblingsEvent, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
@@ -20,7 +21,13 @@ export const dotted: Strategy = {
   createReplica({ node, nodes, incarnation }) {
     let { snapshot } = stepper.start(undefined);
     let floor = 0;
-    const owner = (): Owner => ({ node, cluster: nodes, incarnationId: `${incarnation}`, floor });
+    const owner = (): Owner => ({
+      node,
+      cluster: nodes,
+      lineage: NO_LINEAGE,
+      incarnationId: `${incarnation}`,
+      floor,
+    });
     const take = (event: SiblingsEvent) => {
       const step = stepper.step(snapshot, event);
       snapshot = step.snapshot;

@@ -1,8 +1,11 @@
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import {
   type Findings,
   NOTHING,
+  type Prefix,
   type RangeDigests,
   type RangeList,
+  type Summary,
 } from '../../../machines/gossip/messages.ts';
 import { formatLanes, hashItem } from './digest-trie.ts';
 import { type Items, readItem } from './items.ts';
@@ -25,9 +28,49 @@ export const MESSAGE_BYTES = 256 * 1024;
 
 const UTF8_WORST = 3;
 
-/** Builds the first message of an anti-entropy round, which contains only the root digest. */
-export function startComparison(items: Items): Findings {
-  return { ...NOTHING, ranges: [['', [items.shared.digest('')]]] };
+/** After this many rounds that did not fit into their messages, a sync continues with the subranges, one by one. */
+const MAX_CUT_ROUNDS = 16;
+
+/**
+ * A comparison of all items with one peer, which takes one round unless the nodes differ widely. When it is complete,
+ * each node has all that the other had at its start. It never returns to a finished range, so it also ends while
+ * clients write faster than one round can compare.
+ */
+export class Sync {
+  /** This node's clock at the start. */
+  readonly clock: VersionVector;
+  /** The peer's summary at the start; null until its first answer. */
+  peer: Summary | null = null;
+  /** The ranges that remain. The last one is the current one. */
+  readonly #ranges: Prefix[] = [''];
+  #cutRounds = 0;
+
+  constructor(clock: VersionVector) {
+    this.clock = clock;
+  }
+
+  /** The range of the next round. */
+  get range(): Prefix {
+    return this.#ranges.at(-1) ?? '';
+  }
+
+  get isComplete(): boolean {
+    return this.#ranges.length === 0;
+  }
+
+  endRound(isCut: boolean): void {
+    const { range } = this;
+    this.#cutRounds += 1;
+    if (isCut && (this.#cutRounds < MAX_CUT_ROUNDS || range.length === 8)) return;
+    this.#cutRounds = 0;
+    this.#ranges.pop();
+    if (isCut) this.#ranges.push(...Array.from({ length: 16 }, (_, digit) => range + digit.toString(16)));
+  }
+}
+
+/** Builds the first message of an anti-entropy round, which contains only the digest of its range. */
+export function startComparison(items: Items, range: Prefix = ''): Findings {
+  return { ...NOTHING, ranges: [[range, [items.shared.digest(range)]]] };
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
 import { invariant } from '../../../machines/assert.ts';
-import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Json } from '../../../machines/json.ts';
 import {
@@ -10,7 +10,7 @@ import {
   lwwRegisterMachine,
 } from '../../../machines/register/lww.machine.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { isAlone, type Owner, raisedFloor } from '../../../machines/register/owner.ts';
+import { isAlone, type Owner, ownActor, raisedFloor } from '../../../machines/register/owner.ts';
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { NO_VERSIONS, read, type Version, type Versions } from '../../../machines/register/versions.ts';
 import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
@@ -53,7 +53,7 @@ export class ConflictRegisters {
   /** The effects that the latest event produced, one list for each kind of register. */
   #lwwEffects: LwwEffect[] = [];
   #siblingsEffects: SiblingsEffect[] = [];
-  #owner: Owner;
+  #identity: Omit<Owner, 'lineage'>;
   /** The state of the random generator that picks how far the version counter advances after each write. */
   #random: number;
 
@@ -64,14 +64,14 @@ export class ConflictRegisters {
    */
   constructor(
     gossip: Gossip,
-    owner: Owner,
+    owner: Omit<Owner, 'lineage'>,
     keepFloor: (floor: number) => void,
     seed: number,
     steps: Subject<ActorStep>,
   ) {
     this.#gossip = gossip;
     this.#keepFloor = keepFloor;
-    this.#owner = owner;
+    this.#identity = owner;
     this.#random = seed;
     this.lww = new VirtualActors(
       lwwStepper,
@@ -85,6 +85,17 @@ export class ConflictRegisters {
     );
     listen(this.lww.outlet, ({ cause, effect }) => this.#takeLwwEffect(cause.name, effect));
     listen(this.siblings.outlet, ({ cause, effect }) => this.#takeSiblingsEffect(cause.name, effect));
+  }
+
+  get #owner(): Owner {
+    return { ...this.#identity, lineage: this.#gossip.metadata.value.lineage };
+  }
+
+  /** Issues an event for a last-writer-wins write, from the same sequence as the events of versions. */
+  issueEvent(): VectorEntry {
+    const event = [ownActor(this.#owner, 1), this.#identity.floor + 1] as const;
+    this.#spend();
+    return event;
   }
 
   /** Applies a client's write or deletion to a last-writer-wins register. */
@@ -134,7 +145,7 @@ export class ConflictRegisters {
    */
   forget(item: Item): void {
     if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
-    this.#raise(item.versions.reduce((most, { count }) => Math.max(most, count), this.#owner.floor));
+    this.#raise(item.versions.reduce((most, { count }) => Math.max(most, count), this.#identity.floor));
   }
 
   #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
@@ -175,14 +186,14 @@ export class ConflictRegisters {
    */
   #spend(): void {
     if (isAlone(this.#owner)) return;
-    const { floor, random } = raisedFloor(this.#owner.floor, this.#random);
+    const { floor, random } = raisedFloor(this.#identity.floor, this.#random);
     this.#raise(floor);
     this.#random = random;
   }
 
   #raise(floor: number): void {
-    if (floor === this.#owner.floor) return;
-    this.#owner = { ...this.#owner, floor };
+    if (floor === this.#identity.floor) return;
+    this.#identity = { ...this.#identity, floor };
     this.#keepFloor(floor);
   }
 

@@ -1,25 +1,42 @@
+import { countOf, type VectorEntry } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
+import type { Metadata, Summary } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import type { Versions } from '../../../machines/register/versions.ts';
+import { eventOf, type Versions } from '../../../machines/register/versions.ts';
+import { emit } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
+import type { ClusterMetadata } from './cluster-metadata.ts';
 import { ConflictRegisters } from './conflict-registers.ts';
+import { DeletedWrites } from './deleted-writes.ts';
 import { Timestamps } from './item-journal.ts';
+import { buildItemId } from './items.ts';
 import { LeaderlessReplica } from './leaderless-replica.ts';
+import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
 type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
+/** A single node never removes a tombstone with a higher counter, because new counters would have to start above it. */
+const MAX_DROPPED_COUNT = 2 ** 40;
+
 /** The replica of the conflict store (`lww-kv`). Its registers use timestamps or version vectors. */
 export class ConflictStoreReplica extends LeaderlessReplica {
   readonly #ports: Ports;
-  /** The number of nodes in the cluster. */
-  readonly #nodes: number;
+  readonly #id: string;
+  readonly #incarnationId: string;
+  readonly #deleted: DeletedWrites;
+  /** Whether this incarnation has numbered a write. */
+  #hasWritten = false;
+  /** Whether this node has ever caught up with its current directory. */
+  #isFilled = this.counters.isFilled;
+  /** Whether this node has caught up since it started or became a member, and whether its disk says so. */
+  #catchUp: 'open' | 'saving' | 'done' = 'open';
   readonly #registers: ConflictRegisters;
   /** The mode for `kv_read`, `kv_write` and `kv_delete`. The `vv_` operations always use version vectors. */
   #mode: Mode;
@@ -36,12 +53,109 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     const { counters } = this;
     this.#ports = ports;
     this.#mode = options.store.mode;
-    this.#nodes = cluster.length;
+    this.#id = id;
+    const { incarnationId, isServed } = options.store;
+    this.#incarnationId = incarnationId;
     this.#timestamps = new Timestamps(counters);
-    const owner = { node: id, cluster, incarnationId: counters.life, floor: counters.floor };
-    const keepFloor = (floor: number) => this.journal?.count('floor', floor);
+    const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
+    const keepFloor = (floor: number) => {
+      this.journal?.count('floor', floor);
+      if (this.#tracksEvents) this.gossip.clock.advance([[`${id}@${incarnationId}`, floor]]);
+    };
     this.#registers = new ConflictRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
-    this.journal?.count('life', counters.life);
+    this.#deleted = new DeletedWrites(this.gossip, this.#timestamps, ports.timers, (text) =>
+      emit(streams.notices, { kind: 'deleted keys', text }),
+    );
+  }
+
+  /** Whether the node has a directory that an old copy can replace, and peers that this could harm. */
+  get #tracksEvents(): boolean {
+    return this.journal !== null && !this.isAlone;
+  }
+
+  /** The number of nodes that share the size limit of a key. A single node that can get peers leaves room for one. */
+  get #nodes(): number {
+    return this.isAlone ? 1 : Math.max(2, this.metadata.members.length);
+  }
+
+  get metadata(): ClusterMetadata {
+    return this.gossip.metadata;
+  }
+
+  /** Whether the node clock includes an event. */
+  hasSeen(event: VectorEntry): boolean {
+    return this.gossip.clock.hasSeen(event);
+  }
+
+  get peers(): readonly PeerProgress[] {
+    return this.gossip.progress;
+  }
+
+  /** Whether this node has caught up. Only a node with a disk keeps track of that. */
+  get readiness(): Readiness {
+    const { members, value } = this.metadata;
+    const { strangers } = this.gossip;
+    if (!members.includes(this.#id)) return { state: 'outside' };
+    if (2 * strangers.length > members.length) return { state: 'foreign', peers: strangers };
+    if (this.#catchUp === 'done') return { state: 'ready' };
+    const readiness = assessCatchUp(this.#isFilled, this.peers);
+    if (readiness.state !== 'ready') return readiness;
+    // The node still needs the cluster id from the first member, or a sync of its own disk.
+    return { state: 'syncing', peers: value.id === null ? members.slice(0, 1) : [], total: 0 };
+  }
+
+  override start(): void {
+    super.start();
+    if (this.#tracksEvents) this.resync();
+  }
+
+  /** Starts a new sync with every peer at once. `peers` shows when each is complete. */
+  resync(): void {
+    this.gossip.resync();
+  }
+
+  override endTurn(): void {
+    if (this.#catchUp === 'open' && this.#tracksEvents) this.#checkCatchUp();
+    super.endTurn();
+  }
+
+  #checkCatchUp(): void {
+    const { metadata } = this;
+    if (!metadata.members.includes(this.#id)) return;
+    if (assessCatchUp(this.#isFilled, this.peers).state !== 'ready') return;
+    // The node has met all members, and none has a cluster id. Only the first may choose one, so that there is only one.
+    if (metadata.value.id === null && metadata.members[0] === this.#id) metadata.found(this.#incarnationId);
+    if (metadata.value.id === null) return;
+    this.#setFilled(true);
+    this.#catchUp = 'saving';
+    this.whenDurable(() => {
+      if (this.#catchUp === 'saving') this.#catchUp = 'done';
+    });
+  }
+
+  #setFilled(isFilled: boolean): void {
+    if (isFilled === this.#isFilled) return;
+    this.#isFilled = isFilled;
+    this.journal?.count('isFilled', isFilled);
+  }
+
+  protected override keepMetadata(after: Metadata, before: Metadata): void {
+    super.keepMetadata(after, before);
+    if (countOf(after.memberships, this.#id) === countOf(before.memberships, this.#id)) return;
+    // This node was added or removed. Peers send no writes to a node while it is not a member.
+    this.#setFilled(false);
+    this.#catchUp = 'open';
+    this.resync();
+  }
+
+  /** Adds this incarnation to the lineage, before its first event. A start without writes leaves no record. */
+  #beginWriting(): void {
+    if (this.#hasWritten || !this.#tracksEvents) return;
+    this.#hasWritten = true;
+    const { life, floor } = this.counters;
+    this.journal?.count('life', this.#incarnationId);
+    if (life === null || floor === 0) return;
+    this.metadata.addIncarnation(`${this.#id}@${this.#incarnationId}`, [`${this.#id}@${life}`, floor]);
   }
 
   /** Returns a key's last-writer-wins entry, or null if it has none. The entry may not be durable yet. */
@@ -54,34 +168,48 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     return this.gossip.items.versions(name);
   }
 
-  /** This node's id in version vectors. It changes only if the node loses its disk. */
-  get incarnationId(): string {
-    return this.counters.life;
-  }
-
   /** The number of stored keys, summed over the `lww` and `vv` modes, including tombstones. */
   get size(): number {
     return this.gossip.items.size;
   }
 
-  /**
-   * Yields the keys stored in the given mode as canonical JSON, in no particular order. Includes deleted keys that
-   * still have a tombstone.
-   */
+  /** Yields the keys that have a value in the given mode, as canonical JSON, in no particular order. */
   names(mode: Mode): Generator<string, void> {
     return this.gossip.items.names(mode);
   }
 
-  protected override merge(item: Item): void {
+  protected override merge(received: Item, from: string): void {
+    const item = this.#deleted.filter(received, from);
     if (item.kind === 'lww') this.#registers.mergeEntry(item.name, item.entry);
     else if (item.kind === 'vv') this.#registers.mergeVersions(item.name, item.versions);
+    if (item !== received) this.gossip.spread(buildItemId(item));
+  }
+
+  protected override mayDrop(item: Item): boolean {
+    if (item.kind === 'crdt') return false;
+    if (item.kind === 'lww') return this.#ports.wallMs() / 1000 > item.entry.ts;
+    if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
+    // Afterwards only the clock shows that these events were deleted.
+    return !this.#tracksEvents || item.versions.every((slot) => this.hasSeen(eventOf(slot)));
   }
 
   protected override forget(item: Item): void {
     this.#registers.forget(item);
-    if (item.kind !== 'lww') return;
-    this.#timestamps.remove(item.entry);
-    this.journal?.count('removedTs', this.#timestamps.removedTs);
+    if (item.kind === 'lww') this.#raiseRemovedTs(item.entry.ts);
+  }
+
+  protected override summarize() {
+    return { isFilled: this.#isFilled, removedTs: this.#timestamps.removedTs };
+  }
+
+  protected override adopt({ removedTs }: Summary): void {
+    if (removedTs !== null) this.#raiseRemovedTs(removedTs);
+  }
+
+  #raiseRemovedTs(ts: number): void {
+    if (ts <= (this.#timestamps.removedTs ?? -1)) return;
+    this.#timestamps.remove({ ts });
+    this.journal?.count('removedTs', ts);
   }
 
   protected override operate({ client, op, bytes }: ClientRequest): ClientOutcome {
@@ -114,7 +242,11 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     const name = canonical(key);
     const ts = this.#timestamps.next(this.#ports.wallMs(), () => this.entry(name));
     this.journal?.count('lastTs', this.#timestamps.lastTs);
-    this.#registers.put(name, { ts, deleted, value });
+    if (deleted || !this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
+    else {
+      this.#beginWriting();
+      this.#registers.put(name, { ts, deleted, value, event: this.#registers.issueEvent() });
+    }
     return { type: 'stamped', reply, ts };
   }
 
@@ -138,6 +270,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     const name = canonical(key);
     const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodes);
     if (refusal !== null) return refusal;
+    this.#beginWriting();
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };
   }
 
@@ -145,6 +278,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     const name = canonical(key);
     const refusal = checkContextLimit(this.versions(name), context, this.#nodes);
     if (refusal !== null) return refusal;
+    this.#beginWriting();
     const vc = this.#registers.remove(name, context, client);
     return { type: 'versioned', reply, vc };
   }

@@ -1,27 +1,39 @@
 import type { Subject } from 'rxjs';
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
-import type { Content, GossipMessage, MessageOf } from '../../../machines/gossip/messages.ts';
-import type { Json } from '../../../machines/json.ts';
+import type {
+  Content,
+  GossipMessage,
+  MessageOf,
+  Metadata,
+  Summary,
+} from '../../../machines/gossip/messages.ts';
+import { type Json, sameJson } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
-import { answer, itemBytes, MESSAGE_BYTES, startComparison } from './anti-entropy.ts';
+import { answer, itemBytes, MESSAGE_BYTES, Sync, startComparison } from './anti-entropy.ts';
+import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
-import { buildItemId, Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
+import { buildItemId, type Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
 import { Link } from './link.ts';
+import { NodeClock } from './node-clock.ts';
+import type { PeerProgress } from './readiness.ts';
 import { Tombstones } from './tombstones.ts';
 
 const stepper = createStepper(gossipMachine);
 
-/** The delay before the first message to a peer, which gives the peer time to start. */
-const START_DELAY_MS = 500;
+/** A peer is unreachable if it has sent nothing for this long, or for two reply timeouts if that is longer. */
+const SILENCE_MS = 5000;
+/** How long a node that has just started waits for the first message of a peer. */
+const FIRST_CONTACT_MS = 1500;
 
 /** The settings and callbacks that `Gossip` needs from its replica. */
 export type GossipHost = {
   readonly id: string;
-  /** The ids of all nodes in the cluster, including this one. */
-  readonly cluster: readonly string[];
+  /** The delay before the first message to a peer, which gives the peer time to start. */
+  readonly startDelayMs: number;
   /** The interval between anti-entropy rounds with each peer. */
   readonly intervalMs: number;
   /** How long an anti-entropy round waits for the peer's reply. */
@@ -36,19 +48,31 @@ export type GossipHost = {
   send(to: string, body: { readonly [name: string]: Json }): void;
   /** Monotonic time in milliseconds. */
   nowMs(): number;
-  /** This node's wall-clock time, in milliseconds since 1970. */
-  wallMs(): number;
+  /** The parts of this node's summary that its replica keeps. */
+  summarize(): Omit<Summary, 'clock' | 'size'>;
+  /** Called when this node has merged all that a peer had at the time of this summary. */
+  onSync(summary: Summary): void;
+  /** Whether this node agrees to the removal of a tombstone that is old enough. */
+  mayDrop(item: Item): boolean;
   /** Merges an item received from a peer into the local state. Must call `Gossip.keep` if that changes the item. */
   merge(item: Item, from: string): void;
   /** Called when an item changes, with its new serialized text. */
-  onChange(id: string, text: string): void;
+  onChange(id: string, text: string, item: Item): void;
   /** Called when a tombstone is garbage-collected. The host must never reuse the tombstone's version counters. */
   onDrop(item: Item): void;
   /** Called when this node increases its epoch (restart number). The host must persist the new value. */
   onEpoch(epoch: number): void;
+  /** Called when the cluster's metadata or this node's clock changes. The host must persist the new value. */
+  onMetadata(after: Metadata, before: Metadata): void;
+  onClock(clock: VersionVector): void;
+  /** Called once for each start of a node of another cluster that contacts this one. */
+  onStranger(name: string, metadata: Metadata): void;
   /** Flushes pending messages and disk writes. Called after a timer has fired. */
   endTurn(): void;
 };
+
+/** The state with which a node starts. */
+type Stored = { readonly items: Items; readonly metadata: Metadata; readonly clock: VersionVector };
 
 type Peer = {
   readonly name: string;
@@ -56,6 +80,16 @@ type Peer = {
   readonly actor: ChartActor<typeof gossipMachine>;
   /** The epoch (restart number) of every node, as last reported by this peer. */
   view: readonly number[];
+  /** The digest of the metadata that this node last merged from the peer. */
+  mergedDigest: string | null;
+  /** When its latest message was accepted; null before the first. */
+  heardMs: number | null;
+  /** The sync that is under way. */
+  sync: Sync | null;
+  /** Whether this node needs a complete sync as soon as possible. */
+  isUrgent: boolean;
+  synced: PeerProgress['synced'];
+  size: number;
 };
 
 /**
@@ -63,14 +97,21 @@ type Peer = {
  * periodic anti-entropy rounds make up for lost messages. A tombstone is garbage-collected once all nodes have it.
  */
 export class Gossip {
-  readonly items = new Items();
+  readonly items: Items;
+  readonly metadata: ClusterMetadata;
+  readonly clock: NodeClock;
   /**
    * The number of messages ignored because they were stale, came from an unknown node, or were sent by or to a node
    * before its last restart.
    */
   passedOver = 0;
   readonly #host: GossipHost;
+  readonly #steps: Subject<ActorStep>;
+  /** The other members, and the nodes outside the membership that have contacted this one. */
   readonly #peers = new Map<string, Peer>();
+  /** The nodes of other clusters that have contacted this one. */
+  readonly #strangers = new Map<string, { readonly epoch: number; heardMs: number }>();
+  #startedMs = 0;
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
   readonly #changed = new Map<string, Item>();
@@ -81,33 +122,27 @@ export class Gossip {
   /** True once the disk has failed. The node then stops gossiping. */
   #stopped = false;
 
-  constructor(host: GossipHost, steps: Subject<ActorStep>) {
+  constructor(host: GossipHost, stored: Stored, steps: Subject<ActorStep>) {
     this.#host = host;
+    this.#steps = steps;
     this.#epoch = host.epoch;
-    for (const name of host.cluster) {
-      if (name === host.id) continue;
-      const actor = new ChartActor(`gossip ${name}`, stepper, steps);
-      const peer = { name, link: new Link(), actor, view: [] };
-      this.#peers.set(name, peer);
-      listen(actor.outlet, (effect) => this.#carryOut(peer, effect));
-    }
+    this.items = stored.items;
+    this.metadata = new ClusterMetadata(stored.metadata, (after, before) =>
+      this.#applyMetadata(after, before),
+    );
+    this.clock = new NodeClock(stored.clock, this.metadata, host.onClock);
     this.#tombstones = new Tombstones({
-      peers: [...this.#peers.keys()],
       items: this.items,
       graceMs: host.graceMs,
       nowMs: host.nowMs,
-      isPast: (item) => this.#isPast(item),
+      isPast: host.mayDrop,
       onDrop: host.onDrop,
       onStep: (step) => {
         if (steps.observed) emit(steps, step);
       },
     });
-  }
-
-  /** Loads the items that were read from disk. Each tombstone's grace period starts over. */
-  restore(items: Iterable<readonly [id: string, text: string]>): void {
-    for (const [id, text] of items) {
-      this.items.set(id, text);
+    // Each tombstone's grace period starts over.
+    for (const [id, text] of this.items.shared.entries()) {
       if (isTombstoneText(id, text)) this.#tombstones.track(id, true);
     }
   }
@@ -119,15 +154,96 @@ export class Gossip {
 
   start(): void {
     this.#scheduleSweep();
-    const { id, seed, intervalMs, replyTimeoutMs } = this.#host;
-    for (const { name, actor } of this.#peers.values()) {
-      actor.start({
-        intervalMs,
-        startDelayMs: START_DELAY_MS,
-        replyTimeoutMs,
-        seed: (seed ^ hashPosition(`${id} ${name}`)) >>> 0,
-      });
+    this.#startedMs = this.#host.nowMs();
+    this.#applyMembers();
+  }
+
+  /** Starts a new sync with every peer at once. Earlier syncs no longer count in `progress`. */
+  resync(): void {
+    for (const peer of this.#peers.values()) {
+      peer.sync = null;
+      peer.synced = null;
+      peer.isUrgent = true;
+      this.#hurry(peer);
     }
+  }
+
+  /** The state of the exchange with each other member. */
+  get progress(): PeerProgress[] {
+    return this.#otherMembers.map((name) => {
+      const { heardMs, synced, size } = this.#peers.get(name) as Peer;
+      return { name, contact: this.#assessContact(heardMs), synced, size };
+    });
+  }
+
+  /** The nodes of other clusters that have contacted this one recently. */
+  get strangers(): string[] {
+    const recent = [...this.#strangers].filter(
+      ([, { heardMs }]) => this.#assessContact(heardMs) === 'reachable',
+    );
+    return recent.map(([name]) => name);
+  }
+
+  #assessContact(heardMs: number | null): PeerProgress['contact'] {
+    const { nowMs, replyTimeoutMs } = this.#host;
+    if (heardMs === null) return nowMs() - this.#startedMs < FIRST_CONTACT_MS ? 'unknown' : 'unreachable';
+    return nowMs() - heardMs < Math.max(SILENCE_MS, 2 * replyTimeoutMs) ? 'reachable' : 'unreachable';
+  }
+
+  get #otherMembers(): string[] {
+    return this.metadata.members.filter((name) => name !== this.#host.id);
+  }
+
+  #applyMetadata(after: Metadata, before: Metadata): void {
+    if (!sameJson(after.memberships, before.memberships)) this.#applyMembers();
+    this.#host.onMetadata(after, before);
+    for (const peer of this.#peers.values()) if (peer.link.theirEpoch > 0) this.#greet(peer);
+  }
+
+  #applyMembers(): void {
+    for (const name of this.#otherMembers) if (!this.#peers.has(name)) this.#addPeer(name);
+    this.#tombstones.setPeers(this.#otherMembers);
+  }
+
+  #addPeer(name: string): Peer {
+    const { id, seed, intervalMs, startDelayMs, replyTimeoutMs } = this.#host;
+    const peer: Peer = {
+      name,
+      link: new Link(),
+      actor: new ChartActor(`gossip ${name}`, stepper, this.#steps),
+      view: [],
+      mergedDigest: null,
+      heardMs: null,
+      sync: null,
+      isUrgent: false,
+      synced: null,
+      size: 0,
+    };
+    this.#peers.set(name, peer);
+    listen(peer.actor.outlet, (effect) => this.#carryOut(peer, effect));
+    peer.actor.start({
+      intervalMs,
+      startDelayMs,
+      replyTimeoutMs,
+      seed: (seed ^ hashPosition(`${id} ${name}`)) >>> 0,
+    });
+    return peer;
+  }
+
+  /**
+   * Whether this node sends its items to a peer unasked. A removed node does so until one sync is complete, because it
+   * may have the only copy of a write.
+   */
+  #replicatesTo({ name, synced }: Peer): boolean {
+    const { members } = this.metadata;
+    const { id } = this.#host;
+    return members.includes(name) && (members.includes(id) || (this.metadata.knows(id) && synced === null));
+  }
+
+  #hurry(peer: Peer): void {
+    const isIdle = () => peer.actor.snapshot.matches({ acquainted: 'idle' });
+    if (peer.isUrgent && this.#replicatesTo(peer) && isIdle())
+      peer.actor.inbox.next({ type: 'round.requested' });
   }
 
   /**
@@ -138,7 +254,7 @@ export class Gossip {
     const id = buildItemId(item);
     const text = serializeItem(item);
     this.items.set(id, text);
-    this.#host.onChange(id, text);
+    this.#host.onChange(id, text, item);
     this.#tombstones.track(id, isTombstone(item));
     this.#scheduleSweep();
     // If a merge changes an item that is already queued for pushing, push the merged version.
@@ -147,13 +263,19 @@ export class Gossip {
     return isOwn;
   }
 
+  /** Pushes an item that a merge has changed, as if the change were this node's own. */
+  spread(id: string): void {
+    this.#changed.set(id, readItem(id, this.items.text(id) as string));
+  }
+
   /** Pushes the items changed locally since the last call to every peer that this node has heard from. */
   endTurn(): void {
     if (this.#changed.size === 0) return;
     const chunks = this.#chunks(this.#changed);
     this.#changed.clear();
-    for (const { actor } of this.#peers.values()) {
-      for (const items of chunks) actor.inbox.next({ type: 'items.changed', items });
+    for (const peer of this.#peers.values()) {
+      if (!this.#replicatesTo(peer)) continue;
+      for (const items of chunks) peer.actor.inbox.next({ type: 'items.changed', items });
     }
   }
 
@@ -180,21 +302,66 @@ export class Gossip {
   }
 
   deliver(message: GossipMessage): void {
-    const peer = this.#peers.get(message.from);
-    if (peer === undefined) {
+    const peer = this.#admit(message);
+    if (peer === null) {
       this.passedOver += 1;
       return;
     }
     const { taken, isNewIncarnation, needsHello, outlivedBy } = peer.link.receive(message, this.#epoch);
     if (outlivedBy !== null) this.#raiseEpoch(outlivedBy + 1);
     if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
-    if (isNewIncarnation) peer.actor.inbox.next({ type: 'peer.met' });
-    if (needsHello) this.#send(peer, { type: 'gossip.hello' });
+    if (isNewIncarnation) {
+      peer.sync = null;
+      peer.actor.inbox.next({ type: 'peer.met' });
+    }
+    if (taken || isNewIncarnation) peer.heardMs = this.#host.nowMs();
+    if (needsHello) this.#greet(peer);
     // Merge CRDT items even from stale messages. Rejecting stale messages only matters for tombstone collection, and
     // CRDTs have no tombstones.
     const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
     if (taken || isCrdt) this.#take(peer, message);
     else this.passedOver += 1;
+    if (taken) this.#hurry(peer);
+  }
+
+  /** Returns the sender of a message, or null unless it is known to belong to this cluster. */
+  #admit(message: GossipMessage): Peer | null {
+    const { from, epoch, digest } = message;
+    if (from === this.#host.id) return null;
+    const peer = this.#peers.get(from);
+    const stranger = this.#strangers.get(from);
+    if (stranger?.epoch === epoch) stranger.heardMs = this.#host.nowMs();
+    if (message.type === 'gossip.hello' && epoch > 0) return this.#admitHello(message);
+    const isMerged = digest === this.metadata.digest || digest === peer?.mergedDigest;
+    if (peer !== undefined && isMerged) return peer;
+    this.#greet(peer ?? { name: from, link: new Link() });
+    return null;
+  }
+
+  #admitHello({ from, epoch, metadata }: MessageOf<'gossip.hello'>): Peer | null {
+    if (!this.metadata.isForeign(metadata)) {
+      this.#strangers.delete(from);
+      return this.#peers.get(from) ?? this.#addPeer(from);
+    }
+    // Answer only once, or two strangers would answer each other forever.
+    if (this.#strangers.get(from)?.epoch === epoch) return null;
+    this.#strangers.set(from, { epoch, heardMs: this.#host.nowMs() });
+    this.#host.onStranger(from, metadata);
+    this.#greet({ name: from, link: new Link() });
+    return null;
+  }
+
+  #greet(peer: Pick<Peer, 'name' | 'link'>): void {
+    this.#send(peer, { type: 'gossip.hello', metadata: this.metadata.value });
+  }
+
+  #takeHello(peer: Peer, { metadata, digest }: MessageOf<'gossip.hello'>): void {
+    const before = this.metadata.digest;
+    peer.mergedDigest = digest;
+    if (digest === before) return;
+    this.metadata.merge(metadata);
+    // A change has been sent to all peers already.
+    if (this.metadata.digest === before) this.#greet(peer);
   }
 
   #raiseEpoch(epoch: number): void {
@@ -205,7 +372,9 @@ export class Gossip {
   #take(peer: Peer, message: GossipMessage): void {
     switch (message.type) {
       case 'gossip.hello':
-        return;
+        return this.#takeHello(peer, message);
+      case 'gossip.synced':
+        return this.clock.advance(message.clock);
       case 'gossip.push':
         this.#merge(message);
         return;
@@ -229,10 +398,45 @@ export class Gossip {
 
   #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
     peer.view = message.view;
+    this.#takeSummary(peer, message);
     const received = this.#merge(message);
     const { round, step, cut } = message;
     const found = answer(this.items, message, round);
     peer.actor.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
+  }
+
+  #takeSummary(peer: Peer, { round, summary }: MessageOf<'gossip.differ'>): void {
+    const { sync } = peer;
+    peer.size = summary.size;
+    if (sync === null || round !== peer.actor.snapshot.context.round) return;
+    sync.peer ??= summary;
+    // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
+    if (!this.clock.covers(summary.clock, sync.peer.clock)) peer.sync = null;
+  }
+
+  #openRound(peer: Peer, round: number): void {
+    if (!this.#replicatesTo(peer)) return;
+    peer.sync ??= new Sync(this.clock.vector);
+    this.#send(peer, {
+      type: 'gossip.compare',
+      round,
+      step: 0,
+      ...startComparison(this.items, peer.sync.range),
+    });
+  }
+
+  #endRound(peer: Peer, isCut: boolean): void {
+    const { sync } = peer;
+    if (sync === null || sync.peer === null) return;
+    sync.endRound(isCut);
+    peer.isUrgent = !sync.isComplete;
+    if (!sync.isComplete) return;
+    peer.sync = null;
+    if (peer.synced !== 'filled') peer.synced = sync.peer.isFilled ? 'filled' : 'unfilled';
+    this.clock.advance(sync.peer.clock);
+    this.#host.onSync(sync.peer);
+    if (!this.clock.covers(sync.peer.clock, sync.clock))
+      this.#send(peer, { type: 'gossip.synced', clock: sync.clock });
   }
 
   /** Merges the items in a peer's message, and returns the number of local items that changed. */
@@ -253,23 +457,29 @@ export class Gossip {
   #carryOut(peer: Peer, effect: GossipEffect): void {
     switch (effect.type) {
       case 'hello':
-        return this.#send(peer, { type: 'gossip.hello' });
+        if (this.metadata.members.includes(peer.name)) this.#greet(peer);
+        return;
       case 'push':
         return this.#send(peer, { type: 'gossip.push', items: effect.items });
       case 'open':
-        return this.#send(peer, {
-          type: 'gossip.compare',
-          round: effect.round,
-          step: 0,
-          ...startComparison(this.items),
-        });
+        return this.#openRound(peer, effect.round);
+      case 'ended':
+        return this.#endRound(peer, effect.cut);
       case 'ask': {
         const { round, step, findings } = effect;
         return this.#send(peer, { type: 'gossip.compare', round, step, ...findings });
       }
       case 'answer': {
         const { round, step, findings } = effect;
-        return this.#send(peer, { type: 'gossip.differ', round, step, view: this.#view(), ...findings });
+        const summary = { clock: this.clock.vector, ...this.#host.summarize(), size: this.items.size };
+        return this.#send(peer, {
+          type: 'gossip.differ',
+          round,
+          step,
+          view: this.#view(),
+          summary,
+          ...findings,
+        });
       }
       case 'tell':
         return this.#tell(peer);
@@ -297,25 +507,17 @@ export class Gossip {
     this.#send(peer, { type: 'gossip.tell', view, ...batch });
   }
 
-  #send({ name, link }: Peer, content: Content): void {
-    const body = { ...link.fields(this.#epoch), ...content };
+  #send({ name, link }: Pick<Peer, 'name' | 'link'>, content: Content): void {
+    const body = { ...link.fields(this.#epoch), digest: this.metadata.digest, ...content };
     this.#host.send(name, body as { readonly [name: string]: Json });
   }
 
   /** Returns the latest known epoch (restart number) of every node, ordered by node name; 0 if it is unknown. */
   #view(): readonly number[] {
-    const { id, cluster } = this.#host;
-    return [...cluster]
-      .sort()
-      .map((name) => (name === id ? this.#epoch : (this.#peers.get(name)?.link.theirEpoch ?? 0)));
-  }
-
-  #isPast(item: Item): boolean {
-    if (item.kind === 'lww') return this.#host.wallMs() / 1000 > item.entry.ts;
-    if (item.kind === 'crdt') return false;
-    // In a single-node cluster, new version counters start above those of all removed tombstones. Keep tombstones with
-    // huge counters, because removing them could exhaust the counter range.
-    return this.#peers.size > 0 || item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
+    const { id } = this.#host;
+    return this.metadata.members.map((name) =>
+      name === id ? this.#epoch : (this.#peers.get(name)?.link.theirEpoch ?? 0),
+    );
   }
 
   #scheduleSweep(): void {
@@ -330,9 +532,6 @@ export class Gossip {
     });
   }
 }
-
-/** A single-node cluster never garbage-collects a tombstone that has a version counter above this value. */
-const MAX_DROPPED_COUNT = 2 ** 40;
 
 function isComplete(view: readonly number[]): boolean {
   return view.every((epoch) => epoch > 0);

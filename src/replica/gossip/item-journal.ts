@@ -1,13 +1,18 @@
+import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { nextTimestamp } from '../../../machines/clocks/wall.ts';
+import type { Metadata } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
+import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskWrite, Restored } from '../../runtime/ports.ts';
+import { hash } from '../../util/hash.ts';
+import { Items } from './items.ts';
 
 /** The conflict store's metadata that must survive a restart. It is stored alongside the items. */
 export type StoreCounters = {
-  /** This node's id in version vectors (`Owner.incarnationId`). It changes only if the node loses its disk. */
-  readonly life: string;
+  /** The latest incarnation of this directory that has numbered a write (`Owner.incarnationId`); null if none has. */
+  readonly life: string | null;
   /** New writes get version-vector counters above this value (see owner.ts). */
   readonly floor: number;
   /** The highest timestamp that this node has given to a write, in seconds; null before its first write. */
@@ -16,7 +21,17 @@ export type StoreCounters = {
   readonly removedTs: number | null;
   /** A number that increases on every restart. Peers use it to reject stale messages (see link.ts). */
   readonly epoch: number;
+  /** The id and the members of the cluster; null until the node has learnt the id. */
+  readonly cluster: Omit<Metadata, 'lineage'> | null;
+  /** The events that this node has merged (see node-clock.ts). */
+  readonly clock: VersionVector;
+  /** Whether the node has caught up with its cluster since it started empty (see readiness.ts). */
+  readonly isFilled: boolean;
 };
+
+/** Starts the id of a record of the lineage. The lineage is no counter, because every batch rewrites all counters. */
+const INCARNATION = 'i';
+const MAX_EPOCH_GAP = 2 ** 20;
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
@@ -54,6 +69,14 @@ export class ItemJournal {
     this.#counters[name] = value;
   }
 
+  /** Records the parts of the cluster's metadata that have changed. */
+  noteMetadata({ id, memberships, lineage }: Metadata, before: Metadata): void {
+    if (id !== null) this.count('cluster', { id, memberships });
+    for (const [name, parent] of Object.entries(lineage)) {
+      if (!Object.hasOwn(before.lineage, name)) this.note(INCARNATION + name, JSON.stringify(parent));
+    }
+  }
+
   /** Writes the buffered changes to disk, if there are any. */
   endTurn(): void {
     if (!this.#isOpen) return;
@@ -70,11 +93,22 @@ export class ItemJournal {
   }
 }
 
+/** Reads the items and the lineage from the records of a disk. */
+export function readRecords(restored: Restored['store']): { items: Items; lineage: Lineage } {
+  const items = new Items();
+  const parents: [string, VectorEntry][] = [];
+  for (const [id, text] of restored?.items ?? []) {
+    if (id.startsWith(INCARNATION)) parents.push([id.slice(1), JSON.parse(text) as VectorEntry]);
+    else items.set(id, text);
+  }
+  return { items, lineage: parents.length === 0 ? NO_LINEAGE : Object.fromEntries(parents) };
+}
+
 /**
  * Returns the counters that a node starts with: the ones stored on disk, with a higher epoch.
  *
  * @param restored the state read from disk; null if the disk was empty
- * @param incarnationId the node's id in version vectors, used only if none is stored
+ * @param incarnationId the random name of this start
  * @param incarnation a number that increases on every start; the new epoch is at least this high
  */
 export function resumeCounting(
@@ -83,13 +117,18 @@ export function resumeCounting(
   incarnation: number,
 ): StoreCounters {
   const counters = (restored?.counters ?? {}) as Partial<StoreCounters>;
+  // Two starts from copies of one directory need different epochs, even if the wall clock is behind the stored epoch.
+  const gap = 1 + ((hash(0, incarnationId) >>> 0) % MAX_EPOCH_GAP);
   return {
-    life: counters.life ?? incarnationId,
+    life: counters.life ?? null,
     floor: counters.floor ?? 0,
     lastTs: counters.lastTs ?? null,
     removedTs: counters.removedTs ?? null,
     // The stored epoch can exceed `incarnation`, because a peer's report may have raised it (link.ts).
-    epoch: Math.max(incarnation, (counters.epoch ?? 0) + 1),
+    epoch: Math.max(incarnation, counters.epoch === undefined ? 1 : counters.epoch + gap),
+    cluster: counters.cluster ?? null,
+    clock: counters.clock ?? [],
+    isFilled: counters.isFilled ?? false,
   };
 }
 
@@ -148,7 +187,7 @@ export class Timestamps {
   }
 
   /** Records that a tombstone was garbage-collected, so that later writes to its key still get higher timestamps. */
-  remove({ ts }: LwwEntry): void {
+  remove({ ts }: Pick<LwwEntry, 'ts'>): void {
     this.#removedTs = Math.max(ts, this.#removedTs ?? 0);
   }
 }

@@ -1,3 +1,4 @@
+import type { VectorEntry } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
@@ -9,7 +10,7 @@ import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
  * Serializes an item as canonical JSON without field names. Items are stored as text, because objects would take
  * several times as much memory. Equal items serialize identically, so digests can hash the text. The formats are:
  *
- * - last-writer-wins: `[ts,value]`, or `[ts]` for a deletion
+ * - last-writer-wins: `[ts,value,event]` or `[ts,value]`, or `[ts]` for a deletion
  * - version vectors: one `[actor,count,value,vector]` per writer, or `[actor,count]` if its version was replaced
  * - CRDT: the value itself
  */
@@ -38,14 +39,15 @@ function parseName(id: string): string {
   return id.slice(1);
 }
 
-function serializeEntry({ ts, deleted, value }: LwwEntry): string {
-  return canonical(deleted ? [ts] : [ts, value]);
+function serializeEntry({ ts, deleted, value, event }: LwwEntry): string {
+  if (deleted) return canonical([ts]);
+  return canonical(event === undefined ? [ts, value] : [ts, value, event]);
 }
 
 export function readEntry(text: string): LwwEntry {
-  const [ts, ...rest] = JSON.parse(text) as readonly [number, ...Json[]];
-  const [value] = rest;
-  return value === undefined ? { ts, deleted: true, value: null } : { ts, deleted: false, value };
+  const [ts, value, event] = JSON.parse(text) as readonly [number, Json?, VectorEntry?];
+  if (value === undefined) return { ts, deleted: true, value: null };
+  return event === undefined ? { ts, deleted: false, value } : { ts, deleted: false, value, event };
 }
 
 type SerializedSlot = readonly [string, number] | readonly [string, number, Json, Json];
@@ -127,11 +129,11 @@ export class Items {
     this.shared.delete(id);
   }
 
-  /**
-   * Yields the names of all items of one kind, in no particular order. Skips tombstones that are about to be removed.
-   */
+  /** Yields the names of all items of one kind that are not tombstones, in no particular order. */
   *names(kind: Item['kind']): Generator<string, void> {
-    for (const [id] of this.shared.entries()) if (parseKind(id) === kind) yield parseName(id);
+    for (const [id, text] of this.shared.entries()) {
+      if (parseKind(id) === kind && !isTombstoneText(id, text)) yield parseName(id);
+    }
   }
 
   /** Yields all items in no particular order, including tombstones that are about to be removed. */
@@ -145,9 +147,10 @@ export class Items {
  * Like `isTombstone`, but for a serialized item. It avoids parsing where possible, because start-up checks every item.
  */
 export function isTombstoneText(id: string, text: string): boolean {
-  const isEntry = id.startsWith('l');
   // A last-writer-wins tombstone is serialized as `[ts]`, so it has no comma.
-  return isEntry ? !text.includes(',') : isTombstone(readItem(id, text));
+  if (parseKind(id) === 'lww') return !text.includes(',');
+  // Versions that end with a vector have a value.
+  return !text.endsWith(']]]]') && isTombstone(readItem(id, text));
 }
 
 /** Reports whether the item is a tombstone, that is, a marker for a deleted key. */

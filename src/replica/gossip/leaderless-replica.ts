@@ -1,6 +1,6 @@
 import { Subject } from 'rxjs';
 import type { Item } from '../../../machines/conflict-store/items.ts';
-import { isGossip } from '../../../machines/gossip/messages.ts';
+import { isGossip, type Metadata, type Summary } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
@@ -8,12 +8,17 @@ import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
+import { createMetadata, listMembers } from './cluster-metadata.ts';
 import { Gossip } from './gossip.ts';
-import { ItemJournal, resumeCounting, type StoreCounters } from './item-journal.ts';
+import { ItemJournal, readRecords, resumeCounting, type StoreCounters } from './item-journal.ts';
 import { buildItemId } from './items.ts';
 
 /** How long an anti-entropy round waits for the peer's reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
+/** On a network, a round waits at least this long. With a short interval, a busy peer would otherwise never be in time. */
+const MIN_REPLY_TIMEOUT_MS = 2000;
+/** The delay before the first message to a peer. Under Maelstrom, a message to a node that has not started is an error. */
+const START_DELAY_MS = 500;
 /** The maximum number of responses that may wait for a disk sync. Further requests are rejected without being run. */
 const MAX_HELD_BACK = 10_000;
 export const OVERLOADED: ClientOutcome = {
@@ -22,8 +27,9 @@ export const OVERLOADED: ClientOutcome = {
   text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,
 };
 
-/** An output of the replica: either responses to clients or a message to a peer. */
+/** An output of the replica: responses to clients, a message to a peer, or a callback. */
 type Output =
+  | { readonly done: () => void }
   | { readonly answers: readonly ClientAnswer[] }
   | { readonly to: string; readonly body: { readonly [name: string]: Json } };
 
@@ -37,6 +43,8 @@ type Output =
 export abstract class LeaderlessReplica implements Replica {
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
+  /** Emits each item that has changed, before the change is durable. */
+  readonly changes = new Subject<Item>();
   readonly isAlone: boolean;
   readonly #ports: Ports;
   protected readonly gossip: Gossip;
@@ -55,11 +63,11 @@ export abstract class LeaderlessReplica implements Replica {
     cluster: readonly string[],
     ports: Ports,
     options: ReplicaOptions,
-    { steps }: Streams,
+    { steps, notices }: Streams,
     intervalMs = options.store.gossipIntervalMs,
   ) {
-    const { incarnationId, gossipIntervalMs, tombstoneGraceMs, restored } = options.store;
-    this.isAlone = cluster.length === 1;
+    const { incarnationId, gossipIntervalMs, tombstoneGraceMs, restored, isServed = false } = options.store;
+    this.isAlone = cluster.length === 1 && !isServed;
     this.#ports = ports;
     this.#queue = new PersistFirst(ports.disk, {
       release: (output) => this.#release(id, output),
@@ -69,31 +77,47 @@ export abstract class LeaderlessReplica implements Replica {
     const counters = resumeCounting(restored ?? null, incarnationId, options.incarnation);
     this.counters = counters;
     this.journal = restored === undefined ? null : new ItemJournal(this.#queue);
+    const { items, lineage } = readRecords(restored ?? null);
+    const metadata = { ...(counters.cluster ?? createMetadata(cluster)), lineage };
     this.gossip = new Gossip(
       {
         id,
-        cluster,
+        startDelayMs: isServed ? 0 : START_DELAY_MS,
         intervalMs,
-        replyTimeoutMs: REPLY_TIMEOUT_INTERVALS * gossipIntervalMs,
+        replyTimeoutMs: Math.max(
+          REPLY_TIMEOUT_INTERVALS * gossipIntervalMs,
+          isServed ? MIN_REPLY_TIMEOUT_MS : 0,
+        ),
         graceMs: tombstoneGraceMs,
         seed: options.seed,
         epoch: counters.epoch,
         timers: ports.timers,
         send: (to, body) => this.#send({ to, body }),
         nowMs: ports.nowMs,
-        wallMs: ports.wallMs,
+        summarize: () => this.summarize(),
+        onSync: (summary) => this.adopt(summary),
+        mayDrop: (item) => this.mayDrop(item),
         merge: (item, from) => this.merge(item, from),
-        onChange: (itemId, text) => this.journal?.note(itemId, text),
+        onChange: (itemId, text, item) => {
+          this.journal?.note(itemId, text);
+          if (this.changes.observed) emit(this.changes, item);
+        },
         onDrop: (item) => {
           this.journal?.note(buildItemId(item), null);
           this.forget(item);
         },
         onEpoch: (epoch) => this.journal?.count('epoch', epoch),
+        onMetadata: (after, before) => this.keepMetadata(after, before),
+        onClock: (clock) => this.journal?.count('clock', clock),
+        onStranger: (name, theirs) => {
+          const text = describeStranger(name, theirs, id, this.gossip.metadata.value);
+          emit(notices, { kind: 'foreign message', text });
+        },
         endTurn: () => this.endTurn(),
       },
+      { items, metadata, clock: counters.clock },
       steps,
     );
-    if (restored != null) this.gossip.restore(restored.items);
     this.journal?.count('epoch', counters.epoch);
   }
 
@@ -103,6 +127,27 @@ export abstract class LeaderlessReplica implements Replica {
   protected abstract merge(item: Item, from: string): void;
   /** Called after a tombstone has been garbage-collected. */
   protected forget(_item: Item): void {}
+
+  /** Whether this node agrees to the removal of a tombstone that is old enough. */
+  protected mayDrop(_item: Item): boolean {
+    return false;
+  }
+
+  protected summarize(): Omit<Summary, 'clock' | 'size'> {
+    return { isFilled: true, removedTs: null };
+  }
+
+  /** Called after a complete sync, with the peer's summary. */
+  protected adopt(_summary: Summary): void {}
+
+  protected keepMetadata(after: Metadata, before: Metadata): void {
+    this.journal?.noteMetadata(after, before);
+  }
+
+  /** Calls back once all changes made so far are durable. */
+  protected whenDurable(done: () => void): void {
+    this.#send({ done });
+  }
 
   /** The root digest used for anti-entropy. Nodes that have the same items have the same digest. */
   get digest(): string {
@@ -163,7 +208,8 @@ export abstract class LeaderlessReplica implements Replica {
     if ('answers' in output) {
       this.#heldBack -= output.answers.length;
       emit(this.answers, output.answers);
-    } else this.#ports.wire.send(id, output.to, output.body);
+    } else if ('done' in output) output.done();
+    else this.#ports.wire.send(id, output.to, output.body);
   }
 
   /**
@@ -179,4 +225,14 @@ export abstract class LeaderlessReplica implements Replica {
     );
     emit(this.failures, failure);
   }
+}
+
+function describeStranger(name: string, theirs: Metadata, id: string, own: Metadata): string {
+  const describe = (metadata: Metadata) =>
+    metadata.id === null
+      ? `a new cluster of ${listMembers(metadata).join(', ')}`
+      : `the cluster ${metadata.id}`;
+  const advice =
+    own.id === null ? 'start both with the same members' : 'check the addresses and data directories of both';
+  return `${name} belongs to ${describe(theirs)}, and ${id} to ${describe(own)}, so they exchange no keys: ${advice}`;
 }

@@ -42,7 +42,7 @@ export class Link {
   }
 
   /** Returns the header fields that this node adds to every message to the peer. */
-  fields(epoch: number): Omit<LinkFields, 'from'> {
+  fields(epoch: number): Omit<LinkFields, 'from' | 'digest'> {
     return { epoch, to: this.#theirEpoch, fence: this.#fence };
   }
 

@@ -85,12 +85,11 @@ const MAX_SWEPT = 4096;
 
 /** The settings and callbacks that `Tombstones` needs from `Gossip`. */
 type TombstonesHost = {
-  readonly peers: readonly string[];
   readonly items: Items;
   /** The minimum time that a tombstone is kept before it may be garbage-collected. */
   readonly graceMs: number;
   nowMs(): number;
-  /** Reports whether every future write by this node is guaranteed to be newer than the tombstone. */
+  /** Reports whether this node no longer needs the tombstone for its own future writes, or to recognize old ones. */
   isPast(item: Item): boolean;
   /** Called after a tombstone was removed. */
   onDrop(item: Item): void;
@@ -106,16 +105,23 @@ type Record = { readonly value: State; readonly context: TombstoneContext };
  */
 export class Tombstones {
   readonly #host: TombstonesHost;
-  readonly #fresh: SnapshotFrom<typeof tombstoneMachine>;
-  readonly #outboxes: ReadonlyMap<string, Outbox>;
+  #fresh = stepper.start({ peers: [] }).snapshot;
+  #outboxes: ReadonlyMap<string, Outbox> = new Map();
   /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
   readonly #ageing = new Map<string, number>();
   readonly #records = new Map<string, Record>();
 
   constructor(host: TombstonesHost) {
     this.#host = host;
-    this.#fresh = stepper.start({ peers: host.peers }).snapshot;
-    this.#outboxes = new Map(host.peers.map((peer) => [peer, new Outbox()]));
+  }
+
+  /** Sets the other members, all of which must agree to a removal. The agreements so far are void. */
+  setPeers(peers: readonly string[]): void {
+    this.#fresh = stepper.start({ peers }).snapshot;
+    this.#outboxes = new Map(peers.map((peer) => [peer, this.outbox(peer)]));
+    for (const [id, { value }] of this.#records)
+      this.#records.set(id, { value, context: this.#fresh.context });
+    this.startOver();
   }
 
   /** How many tombstones are still in their grace period. */

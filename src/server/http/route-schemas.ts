@@ -493,6 +493,13 @@ export function conflictOperations(mode: Mode): Operations {
       { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, answer: page },
     ],
     'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', answer: members }],
-    'POST /members': [],
+    'POST /members': [
+      {
+        id: 'changeMembers',
+        summary: 'Adds and removes nodes',
+        body: fields({}, { add: NAMES, remove: NAMES }),
+        answer: members,
+      },
+    ],
   };
 }

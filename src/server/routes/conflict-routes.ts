@@ -4,8 +4,15 @@ import type { StoreOperation } from '../../../machines/conflict-store/operations
 import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
 import { takePage } from '../../actors/actor-service.ts';
-import { HttpError, malformed, notSupported, operationFailed } from '../../actors/model/errors.ts';
+import {
+  HttpError,
+  malformed,
+  notSupported,
+  operationFailed,
+  unavailable,
+} from '../../actors/model/errors.ts';
 import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
+import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
 import { parseJsonBody, parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
@@ -16,6 +23,8 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
 
 const PREFIX = '/kv/';
+/** The longest time that a read waits for a node to meet its peers. */
+const MEETING_MS = 1500;
 
 const NO_CONDITIONS =
   'nodes accept writes without asking each other. Use Actorum-Context in mode vv, or Raft';
@@ -44,6 +53,9 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const { prefix = '' } = parseQuery(request, isList ? QUERIES.conflictKeys : []);
       const key = isList ? prefix : parseKey(request, PREFIX);
       await routes.bindHook(request)?.({ action, key });
+      if (action !== 'kv.write' && isMeeting(node.readiness))
+        await node.waitFor((now) => !isMeeting(now), MEETING_MS);
+      checkMembership(node);
       return handle(node, key, request, reply);
     };
   addClientResource(routes, `${PREFIX}*`, {
@@ -52,7 +64,29 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
     DELETE: checked('kv.write', deleteKey),
   });
   addClientResource(routes, '/kv', { GET: checked('kv.list', listKeys) });
-  addRegisterRoute(routes, (key) => whenDurable(node, key, describeRegister(node, key)));
+  addRegisterRoute(routes, (key) => {
+    checkMembership(node);
+    const register = describeRegister(node, key);
+    if (register.state === 'absent') checkCompleteness(node);
+    return whenDurable(node, key, register);
+  });
+}
+
+/** Whether the node has just started, and does not know yet if its peers have keys. */
+function isMeeting(readiness: Readiness): boolean {
+  return readiness.state === 'syncing' && readiness.total === 0;
+}
+
+/** Throws an `HttpError` 503 if the node knows that it is outside its cluster, where its data would stay stale. */
+function checkMembership(node: ConflictNode): void {
+  const { state } = node.readiness;
+  if (state === 'outside' || state === 'foreign') throw unavailable(`${node.obstacle}`);
+}
+
+/** Throws an `HttpError` 503 while the node copies keys from a peer. The client can ask that peer for a missing key. */
+function checkCompleteness(node: ConflictNode): void {
+  const { readiness } = node;
+  if (readiness.state === 'syncing' && readiness.total > 0) throw unavailable(`${node.obstacle}`);
 }
 
 /** Throws an `HttpError` 400 if the request has a header that this store or mode would otherwise silently ignore. */
@@ -70,11 +104,15 @@ function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
 
 async function readKey(node: ConflictNode, key: string, _request: FastifyRequest, reply: FastifyReply) {
   if (node.mode === 'vv') {
-    const siblings = await whenDurable(node, key, readSiblings(node, key));
+    const siblings = readSiblings(node, key);
+    if (siblings.values.length === 0) checkCompleteness(node);
+    await whenDurable(node, key, siblings);
     if (siblings.values.length === 0) throw keyMissing(key, { context: siblings.context });
     return siblings;
   }
-  const entry = await whenDurable(node, key, node.entry(key));
+  const entry = node.entry(key);
+  if (entry === null) checkCompleteness(node);
+  await whenDurable(node, key, entry);
   if (entry === null || entry.deleted) throw keyMissing(key);
   return reply.type('application/json').send(JSON.stringify(entry.value));
 }
@@ -95,8 +133,9 @@ async function deleteKey(node: ConflictNode, key: string, request: FastifyReques
 
 function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
   const { limit, after } = parsePage(request);
+  checkCompleteness(node);
   function* all() {
-    for (const key of node.listKeys(prefix, after, limit + 1)) {
+    for (const key of node.listKeys(prefix, after)) {
       const entry = node.mode === 'lww' ? node.entry(key) : null;
       if (entry === null) yield { key, ...readSiblings(node, key) };
       else yield { key, value: entry.value, ts: entry.ts };
@@ -135,7 +174,7 @@ function describeRegister(node: ConflictNode, key: string): Register {
  * Waits until all earlier writes are on disk, then returns `state` unchanged. Callers pass the result of a read as
  * `state`, so that a client never sees a value that a crash could lose.
  */
-async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
+export async function whenDurable<T>(node: ConflictNode, key: string, state: T): Promise<T> {
   const outcome = await node.request({ type: 'kv_read', key }, ENVELOPE_BYTES);
   if (outcome.type === 'error' && outcome.code !== ERROR.keyDoesNotExist) throw failure(outcome);
   return state;

@@ -34,7 +34,7 @@ export type DurableDirectory = {
  */
 export async function openDirectory(
   directory: string,
-  accept?: (superblock: Superblock) => void,
+  accept?: (superblock: Superblock) => void | Promise<void>,
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
   const giveBack = holdDirectory(directory, () => {
@@ -49,7 +49,7 @@ export async function openDirectory(
     database.beforeCommit = (bytes) => space.makeRoom(bytes);
     if (accept !== undefined) {
       const { newest } = readSuperblocks(viewJournal(directory, database), new CheckedRecords(), () => true);
-      if (newest !== null) accept(newest);
+      if (newest !== null) await accept(newest);
     }
     const engine = await openJournal(directory, database, (bytes) => space.makeRoom(bytes));
     keepPrivate(directory);

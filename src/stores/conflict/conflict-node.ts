@@ -5,23 +5,28 @@ import { canonical } from '../../../machines/json.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import { keyValueProtocol } from '../../protocol/messages.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
+import { isTombstone } from '../../replica/gossip/items.ts';
+import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import { sortable } from '../../replica/raft/key-registers.ts';
 import { type OpenedDisk, type StoreOptions, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
+import { formatNumber } from '../../util/format.ts';
+import { sortedMap } from '../../util/sorted-map.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
-import { decodeContext, encodeContext } from './contexts.ts';
+import { decodeContext, encodeContext, type Scope } from './contexts.ts';
+import type { Label } from './directory.ts';
 
 export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
   /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
@@ -30,7 +35,7 @@ export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 
 
 export type ConflictNodeOptions = ConflictSettings & {
   readonly id: string;
-  /** The ids of all nodes in the cluster, including this one. The membership is fixed. */
+  /** The ids of the members, including this node. They count only until the node has met its cluster. */
   readonly nodes: readonly string[];
   /**
    * The cluster name. It must be the same on all nodes, because they use it to validate the causal contexts (encoded
@@ -46,6 +51,9 @@ export type ConflictNodeOptions = ConflictSettings & {
 /** The client id of the requests that this process submits to its own replica. */
 const CLIENT = 'application';
 const DISK_CHECK_MS = 1000;
+const POLL_MS = 20;
+/** How often the log says why the node is not ready. */
+const PROGRESS_MS = 3000;
 
 /**
  * A node of `actorum serve --workload lww-kv`. It connects a conflict store replica to real clocks and sockets, and
@@ -53,7 +61,6 @@ const DISK_CHECK_MS = 1000;
  */
 export class ConflictNode {
   readonly id: string;
-  readonly nodes: readonly string[];
   readonly mode: Mode;
   /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
   failure: string | null = null;
@@ -68,7 +75,9 @@ export class ConflictNode {
   readonly #wire: PeerWire;
   readonly #streams = new Streams();
   readonly #timers = new NamedTimers();
-  readonly #contextScope: string;
+  readonly #clusterName: string;
+  /** The keys that have a value, in UTF-8 order. The replica keeps its items in the order of their hashes. */
+  readonly #keys = sortedMap<string>();
   /** Maps the message id of each pending request to its completion callback. */
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
@@ -79,7 +88,6 @@ export class ConflictNode {
   constructor(options: ConflictNodeOptions) {
     const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
     this.id = id;
-    this.nodes = nodes;
     this.mode = settings.mode;
     this.#transport = transport;
     this.#wire = new PeerWire(id, transport, keyValueProtocol('lww-kv'), this.#streams);
@@ -91,7 +99,7 @@ export class ConflictNode {
       disk: timed(storage.disk, (ms) => this.syncs.next(ms)),
     };
     const { incarnation, store: restored } = storage.restored;
-    const store = { ...settings, incarnationId: randomId(), restored };
+    const store = { ...settings, isServed: true, incarnationId: randomId(), restored };
     const replica = new ConflictStoreReplica(
       id,
       nodes,
@@ -100,10 +108,12 @@ export class ConflictNode {
       this.#streams,
     );
     this.#replica = replica;
-    // If a single-node cluster loses its data directory, its version counters restart at 1, and a client's old causal
-    // context would wrongly supersede new writes. So contexts are tied to the replica's incarnation id, which changes
-    // when the data is lost. The node then rejects the old contexts.
-    this.#contextScope = replica.isAlone ? replica.incarnationId : clusterName;
+    this.#clusterName = clusterName;
+    for (const name of replica.names(this.mode)) this.#index(name, true);
+    listen(replica.changes, (item) => {
+      if (item.kind === this.mode) this.#index(item.name, !isTombstone(item));
+    });
+    if (restored?.counters.mode === undefined) this.#writeLabel(storage, { mode: this.mode, clusterName });
     this.notices = this.#streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
     listen(replica.failures, ({ text }) => {
@@ -120,6 +130,120 @@ export class ConflictNode {
     replica.endTurn();
     this.disk = space && new DiskWatch(id, space, (notice) => emit(this.#streams.notices, notice));
     if (space !== null) this.#watchDisk(space);
+    this.#reportProgress(null);
+  }
+
+  /** Records the options in a directory that has none: a new one, or one of `actorum node`. */
+  #writeLabel({ disk }: OpenedDisk, label: Label): void {
+    const other = label.mode === 'lww' ? 'vv' : 'lww';
+    if (this.#replica.names(other).next().done) disk.write({ type: 'store', changes: [], counters: label });
+    else
+      this.failure = `the directory has keys of mode ${other}, which a node in mode ${label.mode} would hide`;
+  }
+
+  #index(name: string, hasValue: boolean): void {
+    const key: unknown = JSON.parse(name);
+    if (typeof key !== 'string') return;
+    if (hasValue) this.#keys.set(sortable(key), key);
+    else this.#keys.delete(sortable(key));
+  }
+
+  /** Logs why the node is not ready whenever the reason changes, and then that it is ready. */
+  #reportProgress(reported: string | null): void {
+    this.#timers.set('progress', PROGRESS_MS, () => {
+      const { obstacle } = this;
+      const text = obstacle ?? `${this.id} has caught up, and is ready`;
+      if (obstacle !== reported) emit(this.#streams.notices, { kind: 'readiness', text });
+      this.#reportProgress(obstacle);
+    });
+  }
+
+  /** The current members, as this node knows them. */
+  get nodes(): readonly string[] {
+    return this.#replica.metadata.members;
+  }
+
+  get readiness(): Readiness {
+    const { readiness } = this.#replica;
+    // The replica notices at the end of a turn that its wait for a peer is over.
+    if (readiness.state === 'syncing') this.#endTurnSoon();
+    return readiness;
+  }
+
+  /** Why the node is not ready; null if it is. */
+  get obstacle(): string | null {
+    return this.#describe(this.readiness);
+  }
+
+  #describe(readiness: Readiness): string | null {
+    const { id } = this;
+    switch (readiness.state) {
+      case 'ready':
+        return null;
+      case 'syncing': {
+        const total = formatNumber(Math.max(this.size, readiness.total));
+        return `${id} is catching up with ${readiness.peers.join(', ') || 'its cluster'}: it has ${formatNumber(this.size)} of about ${total} keys`;
+      }
+      case 'waiting':
+        return `${id} started without data, and cannot reach ${readiness.peers.join(', ')}. It needs one member that has the data, or all members of a new cluster`;
+      case 'foreign':
+        return `the directory of ${id} belongs to another cluster than ${readiness.peers.join(', ')}; give the node its own directory or an empty one`;
+      case 'outside':
+        return `${id} is not a member of the cluster ${this.nodes.join(', ')}; stop it, or run "actorum admin add ${id} --via URL" with the URL of a member`;
+    }
+  }
+
+  /** Resolves with null once the readiness meets a condition or the time is over, or with the node's failure. */
+  async waitFor(
+    isMet: (readiness: Readiness) => boolean,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<string | null> {
+    const endMs = monotonicMs() + timeoutMs;
+    while (this.failure === null && !isMet(this.readiness) && monotonicMs() < endMs) await sleep(POLL_MS);
+    return this.failure;
+  }
+
+  /**
+   * Adds and removes members. The other nodes learn of the change when they reach a node that has it.
+   * @returns why nothing was changed; null if the change was made. Await a call to `request` to make it durable
+   */
+  changeMembers(add: readonly string[], remove: readonly string[]): string | null {
+    const { metadata } = this.#replica;
+    const isRunning = (name: string) => name === this.id || this.#isConnected(name);
+    if (metadata.value.id === null) return `${this.id} has not met its cluster yet; ask another member`;
+    for (const name of add) {
+      if (this.nodes.includes(name) || isRunning(name)) continue;
+      return `${name} is not connected to ${this.id}; start it first, with itself and all members in --cluster`;
+    }
+    for (const name of remove) {
+      if (!metadata.knows(name)) return `${name} is not a member; the members are ${this.nodes.join(', ')}`;
+      if (name === this.id) return `${name} cannot remove itself; ask a member that stays`;
+      if (this.obstacle !== null && isRunning(name))
+        return `${this.obstacle}. Remove ${name} when ${this.id} is ready`;
+    }
+    for (const name of add) metadata.setMember(name, true);
+    for (const name of remove) metadata.setMember(name, false);
+    return null;
+  }
+
+  /** Prepares a planned stop: waits until another member has all items of this node on its disk, or warns. */
+  async handOver(timeoutMs: number): Promise<void> {
+    const replica = this.#replica;
+    if (this.failure !== null || replica.peers.length === 0 || this.size === 0) return;
+    const endMs = monotonicMs() + timeoutMs;
+    const isDone = () => replica.peers.some(({ synced }) => synced !== null);
+    const hasReceiver = () =>
+      replica.metadata.knows(this.id) &&
+      replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.#isConnected(name));
+    replica.resync();
+    while (!isDone() && hasReceiver() && monotonicMs() < endMs) await sleep(POLL_MS);
+    if (isDone()) return;
+    const text = `no other member has confirmed the latest writes of ${this.id}; keep its directory, which may have the only copy`;
+    emit(this.#streams.notices, { kind: 'unreplicated writes', text });
+  }
+
+  #isConnected(name: string): boolean {
+    return this.#transport.peers().some(({ id, isConnected }) => id === name && isConnected);
   }
 
   #watchDisk(space: DirectorySpace): void {
@@ -183,31 +307,19 @@ export class ConflictNode {
   }
 
   /**
-   * Returns a page of non-deleted keys in UTF-8 order. This is a full scan, because the replica stores keys in hash
-   * order.
+   * Yields the keys that have a value, in UTF-8 order. End the iteration before the next write.
    * @param after the last key of the previous page, or null for the first page
    */
-  listKeys(prefix: string, after: string | null, limit: number): string[] {
-    const start = after === null ? '' : sortable(after);
-    const found: { readonly key: string; readonly order: string }[] = [];
-    const keepFirst = () => found.sort((a, b) => (a.order < b.order ? -1 : 1)).splice(limit);
-    /** The upper bound of the page. It is set once enough keys have been found, and keys above it are skipped. */
-    let end: string | undefined;
-    for (const name of this.#replica.names(this.mode)) {
-      const key: unknown = JSON.parse(name);
-      if (typeof key !== 'string' || !key.startsWith(prefix)) continue;
-      const order = sortable(key);
-      if (order <= start || (end !== undefined && order > end) || !this.#hasValue(key)) continue;
-      found.push({ key, order });
-      if (found.length > 2 * limit) end = keepFirst()[0]?.order;
+  *listKeys(prefix: string, after: string | null): Generator<string, void> {
+    const start = after !== null && sortable(after) > sortable(prefix) ? after : prefix;
+    for (const [, key] of this.#keys.entries(sortable(start))) {
+      if (!key.startsWith(prefix)) return;
+      if (key !== after) yield key;
     }
-    keepFirst();
-    return found.map(({ key }) => key);
   }
 
-  /** Reports whether this node stores any key or tombstone that was written in the given mode. */
-  hasKeys(mode: Mode): boolean {
-    return this.#replica.names(mode).next().done !== true;
+  get #contextScope(): Scope {
+    return { name: this.#clusterName, id: this.#replica.metadata.value.id };
   }
 
   encodeContext(key: string, vector: VersionVector): string {
@@ -234,7 +346,7 @@ export class ConflictNode {
   }
 
   peers(): readonly PeerState[] {
-    return this.#transport.peers();
+    return this.#transport.peers().filter(({ id }) => this.nodes.includes(id));
   }
 
   /** Shuts the node down, after answering pending requests and sending their writes to the peers. */
@@ -250,11 +362,6 @@ export class ConflictNode {
     }
     this.#timers.clearAll();
     this.#streams.complete();
-  }
-
-  #hasValue(key: string): boolean {
-    if (this.mode === 'lww') return this.entry(key)?.deleted === false;
-    return this.versions(key).some(({ version }) => version !== null);
   }
 
   /** Defers the replica's flush (`endTurn`), so that messages and requests that arrive together share one disk sync. */

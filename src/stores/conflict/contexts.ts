@@ -1,11 +1,11 @@
-import { createHash } from 'node:crypto';
 import { deflateSync, inflateSync } from 'node:zlib';
 import * as v from 'valibot';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { MAX_COUNT } from '../../../machines/register/owner.ts';
+import { formatLanes, hashItem } from '../../replica/gossip/digest-trie.ts';
 
 /**
- * A causal context is a version vector encoded as an opaque string for clients: `VECTOR.CHECKSUM`, both in base64url.
+ * A causal context is a version vector encoded as an opaque string for clients: `VECTOR.CLUSTER.CHECKSUM`.
  *
  * The checksum covers the cluster, the key and the vector, so a node can detect a context that was edited, truncated,
  * or issued for another key. It is not a signature, because nodes that have never communicated must accept each other's
@@ -21,26 +21,26 @@ const MAX_PLAIN_BYTES = 512;
 const MAX_INFLATED_BYTES = 1024 * 1024;
 /** The character `[`. An uncompressed vector is a JSON array, so it starts with this byte. */
 const BRACKET = 0x5b;
-const CHECKSUM_LENGTH = 12;
 
 const VECTOR = v.array(
   v.strictTuple([v.string(), v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_COUNT))]),
 );
 
-/**
- * Encodes the version vector of a key as an opaque string for clients.
- * @param scope identifies the cluster in which the string is valid
- */
-export function encodeContext(scope: string, key: string, vector: VersionVector): string {
+/** The cluster in which a context is valid. A node that has not met its cluster yet has no id, and accepts any. */
+export type Scope = { readonly name: string; readonly id: string | null };
+
+/** Encodes the version vector of a key as an opaque string for clients. */
+export function encodeContext(scope: Scope, key: string, vector: VersionVector): string {
   const plain = Buffer.from(JSON.stringify(vector));
   const bytes = plain.length > MAX_PLAIN_BYTES ? deflateSync(plain) : plain;
-  return addChecksum(scope, key, bytes.toString('base64url'));
+  return addChecksum(scope, key, `${bytes.toString('base64url')}.${scope.id ?? ''}`);
 }
 
 /** The inverse of `encodeContext`. Returns null if the string is malformed, or was encoded for another scope or key. */
-export function decodeContext(scope: string, key: string, context: string): VersionVector | null {
-  const [encoded = ''] = context.split('.');
-  if (context !== addChecksum(scope, key, encoded)) return null;
+export function decodeContext(scope: Scope, key: string, context: string): VersionVector | null {
+  const [encoded = '', id = ''] = context.split('.');
+  if (context !== addChecksum(scope, key, `${encoded}.${id}`)) return null;
+  if (id !== '' && scope.id !== null && id !== scope.id) return null;
   const bytes = Buffer.from(encoded, 'base64url');
   try {
     const plain = bytes[0] === BRACKET ? bytes : inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES });
@@ -50,7 +50,6 @@ export function decodeContext(scope: string, key: string, context: string): Vers
   }
 }
 
-function addChecksum(scope: string, key: string, encoded: string): string {
-  const hash = createHash('sha256').update(JSON.stringify([scope, key, encoded]));
-  return `${encoded}.${hash.digest('base64url').slice(0, CHECKSUM_LENGTH)}`;
+function addChecksum({ name }: Scope, key: string, text: string): string {
+  return `${text}.${formatLanes(hashItem(key, `${text} ${name}`))}`;
 }

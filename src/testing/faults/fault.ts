@@ -25,6 +25,7 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   };
   /** The conflict store has no leader, log or members, so some faults do not apply to it. */
   readonly needsLog?: true;
+  readonly needsConflictStore?: true;
   /** It changes the user's machines, so it needs `--actors`. */
   readonly needsActors?: true;
   /** It needs spare nodes, which can become members. */
@@ -191,6 +192,8 @@ export type FaultyCluster = {
    * effect.
    */
   mayLose(node: FaultyNode): boolean;
+  /** Whether an operator of the conflict store may replace a disk: all nodes run and are ready. Only in the simulator. */
+  mayMaintain?(): boolean;
   /**
    * Whether every node has stored an entry of the log. Before that, a node that has lost its disk can start another
    * cluster together with the nodes that have stored nothing yet (decision 0029).

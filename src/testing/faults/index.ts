@@ -10,6 +10,7 @@ import { ioError } from './io-error.ts';
 import { kill } from './kill.ts';
 import { killAll } from './kill-all.ts';
 import { lostDisk } from './lost-disk.ts';
+import { rollback, rollingReplacement } from './maintenance.ts';
 import { membership } from './membership.ts';
 import { bandwidth, clientLoss, duplicate, late, loss, reorder, veryLate } from './messages.ts';
 import { partition } from './partition.ts';
@@ -45,4 +46,6 @@ export const FAULTS: readonly Fault[] = [
   falseMajority,
   executorHangs,
   executorDies,
+  rollingReplacement,
+  rollback,
 ];

@@ -22,6 +22,8 @@ export type ClusterWatcher = HostWatcher & {
   onCrash?(host: SimulatedHost): void;
   /** Called when a node stays down because its disk is damaged. */
   onLoss?(host: SimulatedHost): void;
+  /** @see FaultyCluster.mayMaintain */
+  mayMaintain?(): boolean;
 };
 
 export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
@@ -234,6 +236,7 @@ export class Cluster {
         damaged.add(name);
         return true;
       },
+      mayMaintain: () => this.#options.watcher.mayMaintain?.() ?? false,
       isFounded: () => {
         const founders = simulatedNodes(this.#options.options);
         this.#isFounded ||= this.hosts.every(

@@ -1,13 +1,15 @@
 import { invariant } from '../../../machines/assert.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
+import { itemId } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json, sameJson } from '../../../machines/json.ts';
+import { includes, type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { read, type Slot, type Versions } from '../../../machines/register/versions.ts';
-import type { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
-import { isTombstone } from '../../replica/gossip/items.ts';
+import { eventOf, read, type Slot, type Versions } from '../../../machines/register/versions.ts';
+import { isTombstone, readEntry, readVersions } from '../../replica/gossip/items.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/format.ts';
+import type { DiskCopy } from '../faults/fault.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';
@@ -18,11 +20,14 @@ import { type Phase, type RunResult, until } from './run.ts';
 
 /** After the nodes agree, there are no requests for this time. Nodes may forget tombstones, and nothing else may change. */
 const QUIET_MS = 3000;
+/** How often the run looks for writes that have reached all disks. */
+const REPLICATION_CHECK_MS = 100;
 
 /**
  * Simulates one cluster of the conflict store in virtual time: clients and faults for a while, then recovery. At the
  * end all nodes must hold the same data, and every acknowledged write must be accounted for. A crash loses unsynced
- * writes. If the disk of a node is damaged, writes that only this node had are not checked.
+ * writes. If the disk of a node is damaged, writes that only this node had are not checked. If an operator replaces a
+ * disk, the same holds for writes that have never been on all disks.
  */
 export function simulateConflictStore(
   options: SimulationOptions,
@@ -46,11 +51,21 @@ export type StoreSimulationResult = RunResult<StoreStats>;
 export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements ClusterWatcher {
   readonly #invariants = new ConflictStoreInvariants();
   readonly #tombstones: [number, number] = [0, 0];
+  /** The acknowledged writes that have not been on the disks of all nodes at once. No maintenance may lose the others. */
+  readonly #unreplicated = new Set<Acknowledged>();
+  /** The nodes that were rolled back, and have not synced with a filled peer since. Alone, they are ready all the same. */
+  readonly #rolledBack = new Set<SimulatedHost>();
+  /** When a disk was last replaced. */
+  #replacedMs = Number.NEGATIVE_INFINITY;
+  #checkedMs = 0;
   readonly #acknowledged: Acknowledged[] = [];
+  /** Whether a node has warned that a value may have been deleted before. */
+  #hasWarned = false;
 
   protected override *recover(): Phase {
     yield* this.converge();
     this.#tombstones[0] = this.#countTombstones();
+    if (this.#hasWarned) this.#excuseReturnedWrites();
     yield* this.readEverything();
     const [agreed = ''] = this.snapshots(isAlive);
     yield until(this.schedule.nowMs + QUIET_MS);
@@ -88,6 +103,9 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
 
   onStart({ name, node }: SimulatedHost): void {
     this.#invariants.restarted(name, node?.storeReplica?.items() ?? []);
+    node?.notices.subscribe(({ text }) => {
+      this.#hasWarned ||= text.includes('older than a removed tombstone');
+    });
   }
 
   onCrash({ name }: SimulatedHost): void {
@@ -96,31 +114,73 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
 
   protected override onEnd(ended: EndedCall): void {
     super.onEnd(ended);
-    const { call, outcome, reply } = ended;
+    const { call, outcome, reply, startedMs } = ended;
+    if (this.schedule.nowMs >= this.#checkedMs + REPLICATION_CHECK_MS) this.#checkReplication();
     const { operation, node } = call;
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
     const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [writer: string]: number }));
     const { key, value } = operation;
     const write = { id: value as number, key: key as number, node, ts: outcome.ts ?? null, vc };
     this.#acknowledged.push(write);
-    // The disk of the node may have been damaged while the reply was on its way.
-    if (this.cluster.refused.includes(node) && !this.#isKnown(write)) this.#forget([write]);
+    this.#unreplicated.add(write);
+    // The disk of the node may have been damaged or replaced while the reply was on its way.
+    const isDamaged = this.cluster.refused.includes(node) && !this.#isKnown(write);
+    if (isDamaged || startedMs <= this.#replacedMs) this.#forget([write]);
   }
 
   /** Called when a disk is damaged. Writes that no running node knows are lost with it. */
   onLoss(host: SimulatedHost): void {
-    this.#forget(this.#acknowledged.filter((write) => write.node === host.name && !this.#isKnown(write)));
+    this.#forget(
+      [...this.#unreplicated].filter((write) => write.node === host.name && !this.#isKnown(write)),
+    );
+  }
+
+  mayMaintain(): boolean {
+    const { hosts, memberships } = this.cluster;
+    for (const host of this.#rolledBack) {
+      if (host.node?.storeReplica?.peers.some(({ synced }) => synced === 'filled'))
+        this.#rolledBack.delete(host);
+    }
+    if (hosts.length === 1 || memberships.damaged.size > 0 || this.#rolledBack.size > 0) return false;
+    if (!hosts.every(({ isRunning, node }) => isRunning && node?.storeReplica?.readiness.state === 'ready'))
+      return false;
+    this.#checkReplication();
+    return true;
+  }
+
+  onDiskReplacement(host: SimulatedHost, records: DiskCopy): void {
+    if (records.length > 0) this.#rolledBack.add(host);
+    this.#replacedMs = this.schedule.nowMs;
+    this.#forget([...this.#unreplicated]);
+  }
+
+  /** In mode lww, a last write of a lost disk may return after its deletion, with a warning (decision 0070). */
+  #excuseReturnedWrites(): void {
+    const replica = this.survivors[0]?.node?.storeReplica;
+    const isUndone = ({ key, ts }: Acknowledged) => {
+      const entry = replica?.entry(canonical(key));
+      return entry?.event !== undefined && !replica?.hasSeen(entry.event) && entry.ts < (ts ?? 0);
+    };
+    this.#forget(this.#acknowledged.filter(isUndone));
+  }
+
+  #checkReplication(): void {
+    this.#checkedMs = this.schedule.nowMs;
+    const { hosts } = this.cluster;
+    if (hosts.some(({ node }) => node === null)) return;
+    const disks = hosts.map((host) => new DiskView(host));
+    for (const write of this.#unreplicated) {
+      if (disks.every((disk) => disk.knows(write))) this.#unreplicated.delete(write);
+    }
   }
 
   #isKnown(write: Acknowledged): boolean {
-    return this.cluster.hosts.some(({ node }) => {
-      const replica = node?.storeReplica;
-      return replica !== null && replica !== undefined && this.#invariants.knows(replica, write);
-    });
+    return this.cluster.hosts.some((host) => host.node !== null && new DiskView(host).knows(write));
   }
 
   #forget(writes: readonly Acknowledged[]): void {
     if (writes.length === 0) return;
+    for (const write of writes) this.#unreplicated.delete(write);
     this.clients.recorder.nemesis(
       'forget',
       writes.map(({ id }) => id),
@@ -215,22 +275,39 @@ export class ConflictStoreInvariants {
       }));
     }
   }
+}
+
+/** The items on the disk of a running node, at one moment. */
+class DiskView {
+  readonly #items: ReadonlyMap<string, string>;
+  readonly #lineage: Lineage;
+  readonly #versions = new Map<string, Versions>();
+
+  constructor({ diskChecker, node }: SimulatedHost) {
+    this.#items = diskChecker.items;
+    this.#lineage = node?.storeReplica?.metadata.value.lineage ?? NO_LINEAGE;
+  }
 
   /**
-   * Whether a node knows an acknowledged write or deletion, or its effects. A node may have a later event of the same
+   * Whether the node knows an acknowledged write or deletion, or its effects. A node may have a later event of the same
    * actor in a context, without ever having received this write. Then it knows that the write was replaced, but not
    * what the write itself had replaced.
    */
-  knows(replica: ConflictStoreReplica, { key, ts, vc }: Acknowledged): boolean {
-    const name = canonical(key);
-    if (ts !== null) return (replica.entry(name)?.ts ?? -1) >= ts;
-    const versions = replica.versions(name);
-    const known = new Map(versions.map(({ actor: writer, count }) => [writer, count]));
-    const seen = new Map(vc);
-    const isReplaced = ({ actor: writer, count, version }: Slot) =>
-      version === null || count > (seen.get(writer) ?? 0) || canonical(version.vc) === canonical([...vc]);
-    return (
-      [...vc].every(([writer, count]) => (known.get(writer) ?? 0) >= count) && versions.every(isReplaced)
+  knows({ key, ts, vc }: Acknowledged): boolean {
+    const id = itemId(ts === null ? 'vv' : 'lww', canonical(key));
+    const text = this.#items.get(id);
+    if (text === undefined) return false;
+    if (ts !== null) return readEntry(text).ts >= ts;
+    const versions = this.#versions.get(id) ?? readVersions(text);
+    this.#versions.set(id, versions);
+    const events = [...vc];
+    const isStale = (slot: Slot) =>
+      slot.version !== null &&
+      events.some((event) => includes(event, eventOf(slot), this.#lineage)) &&
+      !sameJson(slot.version.vc, events);
+    const hasAll = events.every((event) =>
+      versions.some((slot) => includes(eventOf(slot), event, this.#lineage)),
     );
+    return hasAll && !versions.some(isStale);
   }
 }

@@ -96,6 +96,11 @@ export class DiskChecker {
     return this.#durable;
   }
 
+  /** The items of the conflict store that are known to be on the disk, by their ids. */
+  get items(): ReadonlyMap<string, string> {
+    return this.#items;
+  }
+
   /** Whether a log entry or a snapshot was ever durable on this disk. */
   get hasLog(): boolean {
     return lastIndex(this.#durable.log) > 0;

@@ -35,6 +35,8 @@ export type HostWatcher = {
   onCheckpoint?(host: SimulatedHost): void;
   /** Called when a node has started and restored the data on its disk. */
   onStart?(host: SimulatedHost): void;
+  /** Called before the disk of a machine is replaced by one with these records. */
+  onDiskReplacement?(host: SimulatedHost, records: DiskCopy): void;
   /** Called when a node has sent its last message, after the end of its input. */
   onExit?(host: SimulatedHost): void;
 };
@@ -158,6 +160,7 @@ export class SimulatedHost implements FaultyNode {
 
   /** Replaces its disk by one with these records. */
   replaceDisk(records: DiskCopy): void {
+    this.#world.watcher.onDiskReplacement?.(this, records);
     this.drive.replace(records);
     this.diskChecker.replaced();
   }

@@ -177,9 +177,10 @@ export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
 
 /** The faults that make sense for a workload. */
 export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
-  if (hasLog(workload)) return FAULTS.filter(({ needsActors }) => hasActors || !needsActors);
+  const faults = FAULTS.filter(({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore);
+  if (hasLog(workload)) return faults.filter(({ needsActors }) => hasActors || !needsActors);
   // A damaged disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.
-  return FAULTS.filter(
+  return faults.filter(
     ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
   );
 }

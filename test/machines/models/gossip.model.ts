@@ -26,6 +26,7 @@ const ALWAYS: readonly GossipEvent[] = [
   { type: 'peer.met' },
   { type: 'tick.timeout' },
   { type: 'reply.timeout' },
+  { type: 'round.requested' },
   { type: 'items.changed', items: [item] },
   { type: 'step.asked', round: 7, step: 2, answer: DIVIDED },
 ];
@@ -38,7 +39,9 @@ function model(rounds: number, steps: number, findings: readonly Findings[]): Mo
     machine: gossipMachine,
     inputs: [{ intervalMs: 100, startDelayMs: 500, replyTimeoutMs: 400, seed: 3 }],
     *events({ context: { round, step } }) {
-      yield* ALWAYS.filter(({ type }) => type !== 'tick.timeout' || round < rounds);
+      yield* ALWAYS.filter(
+        ({ type }) => !['tick.timeout', 'round.requested'].includes(type) || round < rounds,
+      );
       const answered = (
         at: number,
         of: number,
@@ -117,6 +120,8 @@ class Talk {
         if (this.place !== 'handshaking') return [];
         this.#draw();
         return [{ type: 'hello' }];
+      case 'round.requested':
+        return this.place === 'idle' ? this.#open() : [];
       case 'reply.timeout':
         return this.place === 'comparing' || this.place === 'repairing' ? this.#rest() : [];
       case 'items.changed':
@@ -143,8 +148,9 @@ class Talk {
       if (!asks) this.place = 'repairing';
       return [{ type: 'ask', round, step: this.step, findings: answer }];
     }
+    const ended = { type: 'ended', cut: this.cut } as const;
     const rest = this.cut && this.repaired ? this.#open() : this.#rest();
-    return [{ type: 'tell' }, ...rest];
+    return [ended, { type: 'tell' }, ...rest];
   }
 
   #open(): GossipEffect[] {

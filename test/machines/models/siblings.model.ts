@@ -9,8 +9,8 @@ import { chartTests } from './subject.ts';
 type Machine = typeof siblingsRegisterMachine;
 
 const CLUSTER = ['n1', 'n2'];
-const N1: Owner = { node: 'n1', cluster: CLUSTER, incarnationId: 'a', floor: 0 };
-const N2: Owner = { node: 'n2', cluster: CLUSTER, incarnationId: 'a', floor: 0 };
+const N1: Owner = { node: 'n1', cluster: CLUSTER, lineage: {}, incarnationId: 'a', floor: 0 };
+const N2: Owner = { node: 'n2', cluster: CLUSTER, lineage: {}, incarnationId: 'a', floor: 0 };
 
 /** Versions that n2 may send: a write, its deletion, and a write whose client named a future event of n1. */
 const theirs = write(NO_VERSIONS, 'theirs', [], 'c2', N2);

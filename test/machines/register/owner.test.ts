@@ -8,7 +8,13 @@ import {
   raisedFloor,
 } from '../../../machines/register/owner.ts';
 
-const OWNER: Owner = { node: 'n1', cluster: ['n1', 'n2', 'a@b'], incarnationId: 'k3x', floor: 0 };
+const OWNER: Owner = {
+  node: 'n1',
+  cluster: ['n1', 'n2', 'a@b'],
+  lineage: {},
+  incarnationId: 'k3x',
+  floor: 0,
+};
 const ALONE: Owner = { ...OWNER, cluster: ['n1'] };
 const namesIn = (names: readonly string[], owner: Owner, known: ReadonlyMap<string, number> = new Map()) =>
   plausible(

@@ -90,8 +90,8 @@ describe('the versions of a key on three nodes, in random schedules', () => {
           .map((versions, i) => ({ versions, place: order[i % order.length] ?? 0 }))
           .sort((a, b) => a.place - b.place)
           .map(({ versions }) => versions);
-        expect(serialize(shuffled.reduce(merge, NO_VERSIONS))).toBe(
-          serialize(heard.reduce(merge, NO_VERSIONS)),
+        expect(serialize(shuffled.reduce((a, b) => merge(a, b), NO_VERSIONS))).toBe(
+          serialize(heard.reduce((a, b) => merge(a, b), NO_VERSIONS)),
         );
       }),
       { seed: 4 },

@@ -22,7 +22,7 @@ import {
   type World,
 } from '../../support/causal-cluster.ts';
 
-const ALONE: Owner = { node: 'n1', cluster: ['n1'], incarnationId: 'k', floor: 0 };
+const ALONE: Owner = { node: 'n1', cluster: ['n1'], lineage: {}, incarnationId: 'k', floor: 0 };
 const put = (versions: Versions, value: Json, context: VersionVector, client = 'c1', owner = ALONE) =>
   write(versions, value, context, client, owner);
 const valuesAt = ({ replicas }: World, at: number) => [...alive(replicas[at] ?? { versions: [] })].sort();

@@ -1,7 +1,9 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { adminCommand } from '../../../src/cli/admin.ts';
 import { readServeOptions } from '../../../src/cli/serve.ts';
 import { requestJson } from '../../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
@@ -38,6 +40,32 @@ async function pair(): Promise<[NodeOptions, NodeOptions]> {
   ];
 }
 
+/** The hash of each file of a data directory, except for locks. */
+function hashFiles(dataDir: string): string[] {
+  const names = readdirSync(dataDir).filter((name) => !name.includes('lock'));
+  return names.map(
+    (name) =>
+      `${name} ${createHash('md5')
+        .update(readFileSync(join(dataDir, name)))
+        .digest('hex')}`,
+  );
+}
+
+const awaitReady = (node: { url: string }) =>
+  expect.poll(() => ask(node, 'GET /ready'), PATIENT).toMatchObject({ status: 200 });
+
+/** Starts a cluster of two nodes. Each keeps its options. */
+async function startPair(more: NodeOptions = {}) {
+  const start = async (own: NodeOptions) => {
+    const options = { ...own, ...more, dataDir: join(makeFolder(), 'data') };
+    const node = await startConflictNode(options);
+    await awaitReady(node);
+    return { ...node, options };
+  };
+  const [first, second] = await pair();
+  return Promise.all([start(first), start(second)]);
+}
+
 function captureLog(): () => string {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
@@ -49,7 +77,10 @@ describe('mode vv', () => {
     const [first, second] = await pair();
     const dataDir = join(makeFolder(), 'n1');
     let n1 = await startConflictNode({ ...first, dataDir });
-    expect((await ask(n1, 'GET /ready')).status).toBe(200);
+    expect(await ask(n1, 'GET /ready')).toMatchObject({
+      status: 503,
+      body: { text: expect.stringContaining('cannot reach n2') },
+    });
     expect((await ask(n1, 'GET /members')).body).toMatchObject({ nodes: ['n1', 'n2'], unreachable: ['n2'] });
     const a = await ask(n1, 'PUT /kv/k', 'a');
     expect(a).toEqual({ status: 200, body: { context: expect.any(String) } });
@@ -174,7 +205,6 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
       ['GET /kv/k', { accept: 'text/event-stream' }],
       ['GET /kv', { accept: 'text/event-stream' }],
       ['POST /actors/order/o-1'],
-      ['POST /members'],
       ['POST /leader'],
       ['GET /peers'],
       ['GET /backup'],
@@ -193,7 +223,7 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
     const { body } = await ask(await startConflictNode({ mode }), 'GET /openapi.json');
     expect(await new Validator().validate(body)).toEqual({ valid: true });
     const paths = JSON.stringify(body.paths);
-    expect(paths).not.toMatch(/If-Match|\/actors|\/backup|changeMembers/);
+    expect(paths).not.toMatch(/If-Match|\/actors|\/backup/);
     expect(paths.includes('Actorum-Context')).toBe(mode === 'vv');
   });
 });
@@ -226,6 +256,81 @@ it.skipIf(!isInstalled('openssl'))('serves and replicates over TLS', async () =>
     .toMatchObject({ body: { values: ['a'] } });
 });
 
+describe('maintenance', () => {
+  it('replaces every node, and no node denies a key meanwhile', async () => {
+    const nodes = await startPair();
+    const body = JSON.stringify('x'.repeat(8000));
+    for (const part of 'abc') {
+      await ask(
+        nodes[0],
+        'POST /batch',
+        Array.from({ length: 100 }, (_, i) => ({ method: 'PUT', path: `/kv/${part}${i}`, body })),
+      );
+    }
+    for (const { options, url, stop } of nodes) {
+      await stop();
+      rmSync(options.dataDir, { recursive: true });
+      const starting = startConflictNode({ ...options, http: new URL(url).host });
+      const statusOf = async (request: string) => (await ask({ url }, request).catch(() => null))?.status;
+      for (let i = 0; (await statusOf('GET /ready')) !== 200; i += 1)
+        expect(await statusOf(`GET /kv/a${i % 100}`)).not.toBe(404);
+      expect(await (await fetch(`${url}/metrics`)).text()).toContain('actorum_conflict_store_keys 300\n');
+      await starting;
+    }
+  });
+
+  it('warns if a node stops with writes that no peer has confirmed', async () => {
+    const log = captureLog();
+    const [n1, n2] = await startPair({ logLevel: 'warn' });
+    for (const node of [n1, n2]) {
+      await ask(node, 'PUT /kv/k', 1);
+      await node.stop();
+    }
+    expect(log().match(/latest writes of n\d/g)).toEqual(['latest writes of n2']);
+  });
+
+  it('restores a single node, whose new writes no old context covers', async () => {
+    const [dataDir, copy] = [join(makeFolder(), 'data'), join(makeFolder(), 'copy')];
+    await (await startConflictNode({ dataDir })).stop();
+    cpSync(dataDir, copy, { recursive: true });
+    const lost = await ask(await startConflictNode({ dataDir }), 'PUT /kv/k', 'a');
+    const restored = await startConflictNode({ dataDir: copy });
+    await ask(restored, 'PUT /kv/k', 'b');
+    await ask(restored, 'PUT /kv/k', 'c', withContext(lost));
+    expect(await readValues(restored, 'k')).toEqual(['b', 'c']);
+  });
+
+  it('adds a node and removes one', async () => {
+    const log = captureLog();
+    const print = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    onTestFinished(() => print.mockRestore());
+    const admin = (words: string, { url }: { url: string }) =>
+      adminCommand([...words.split(' '), '--via', url]);
+    const [first, second] = await pair();
+    const n1 = await startConflictNode({ listen: first.cluster?.n1 });
+    await ask(n1, 'PUT /kv/k', 'a');
+    for (const words of ['add n2', 'remove n2', 'remove n1']) expect(await admin(words, n1)).toBe(1);
+    expect(log()).toMatch(/n2 is not connected.*n2 is not a member.*n1 cannot remove itself/s);
+    await expect(admin('transfer n2', n1)).rejects.toThrow('is for the Raft store');
+    expect((await ask(n1, 'POST /members', { add: 'n2' })).status).toBe(400);
+
+    const dataDir = join(makeFolder(), 'n2');
+    let n2 = await startConflictNode({ ...second, dataDir });
+    await expect.poll(async () => (await ask(n2, 'GET /ready')).body.text, PATIENT).toContain('admin add n2');
+    expect(await admin('add n2', n1)).toBe(0);
+    expect(print).toHaveBeenLastCalledWith('n1\nn2\n');
+    await awaitReady(n2);
+    expect(await admin('remove n1', n2)).toBe(0);
+    await expect.poll(async () => (await ask(n1, 'GET /kv/k')).status, PATIENT).toBe(503);
+    await Promise.all([n1.stop(), n2.stop()]);
+
+    n2 = await startConflictNode({ ...second, dataDir });
+    expect((await ask(n2, 'GET /members')).body.nodes).toEqual(['n2']);
+    await ask(n2, 'PUT /kv/k', 'b', withContext(await ask(n2, 'GET /kv/k')));
+    expect(await readValues(n2, 'k')).toEqual(['b']);
+  });
+});
+
 describe('another kind of cluster', () => {
   it.each([
     ['--workload lww-kv --actors order.ts', '--actors and --workload lww-kv exclude each other'],
@@ -243,26 +348,38 @@ describe('another kind of cluster', () => {
 
   it.each([
     [{}, RAFT, 'holds a conflict store (lww-kv), and this node needs a log'],
+    [{}, { mode: undefined }, 'written with mode vv, and this node has mode lww'],
+    [{}, { clusterName: 'shop' }, 'start it with clusterName actorum'],
+    [{}, { id: 'n2' }, 'belongs to node n1'],
     [RAFT, {}, 'holds a log (lin-kv, ryw-kv), and this node needs a conflict store'],
   ])('cannot use the directory, and leaves it untouched (%#)', async (own, other, text) => {
     const dataDir = join(makeFolder(), 'data');
     const node = await startConflictNode({ ...own, dataDir });
     await ask(node, 'PUT /kv/k', 'kept');
     await node.stop();
-    const readFiles = () =>
-      ['data.mdb', 'journal.0', 'journal.1'].map((name) => readFileSync(join(dataDir, name)));
-    const before = readFiles();
+    const before = hashFiles(dataDir);
     await expect(startConflictNode({ ...other, dataDir })).rejects.toThrow(text);
-    expect(readFiles().every((file, i) => file.equals(before[i] as Buffer))).toBe(true);
+    expect(hashFiles(dataDir)).toEqual(before);
     const again = await startConflictNode({ ...own, dataDir });
     expect(JSON.stringify((await ask(again, 'GET /kv/k')).body)).toContain('kept');
   });
 
-  it('cannot grow out of a single node', async () => {
+  it('cannot get other members from its options', async () => {
     const dataDir = join(makeFolder(), 'data');
     await (await startConflictNode({ dataDir })).stop();
     await expect(startConflictNode({ ...(await pair())[0], dataDir })).rejects.toThrow('cluster n1, n2');
     await startConflictNode({ dataDir });
+  });
+
+  it('cannot lend its directory, even with the same options', async () => {
+    const [[n1, n2], strangers] = await Promise.all([startPair(), startPair()]);
+    const { dataDir } = strangers[1].options;
+    await ask(strangers[1], 'PUT /kv/foreign', 1);
+    await Promise.all([n2, ...strangers].map((node) => node.stop()));
+    const before = hashFiles(dataDir);
+    await expect(startConflictNode({ ...n2.options, dataDir })).rejects.toThrow('belongs to another cluster');
+    expect(hashFiles(dataDir)).toEqual(before);
+    expect((await ask(n1, 'GET /kv')).body.items).toEqual([]);
   });
 
   it('is refused as a peer, and the log names both', async () => {
@@ -271,8 +388,8 @@ describe('another kind of cluster', () => {
     const n1 = await startConflictNode({ ...first, logLevel: 'warn' });
     await ask(n1, 'PUT /kv/k', 1);
     await startConflictNode({ ...second, mode: 'lww' });
-    await expect.poll(log, PATIENT).toMatch(/n2 belongs to .*mode lww on n1, n2\), and n1 to .*mode vv/);
-    await expect(startConflictNode({ ...RAFT, id: 'n3', join: n1.url })).rejects.toThrow('are fixed');
+    await expect.poll(log, PATIENT).toMatch(/n2 belongs to .*mode lww\), and n1 to .*mode vv/);
+    await expect(startConflictNode({ ...RAFT, id: 'n3', join: n1.url })).rejects.toThrow('admin add');
   });
 
   it('refuses a context, if it is Raft', async () => {

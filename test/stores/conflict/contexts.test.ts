@@ -6,26 +6,29 @@ import { decodeContext, encodeContext } from '../../../src/stores/conflict/conte
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
 
+const SHOP = { name: 'shop', id: 'a' };
 const vectors = fc.array(fc.tuple(fc.string(), fc.integer({ min: 1, max: MAX_COUNT })), { size: 'medium' });
 
 it('is valid only unchanged, for its key and in its cluster', () => {
   fc.assert(
     fc.property(vectors, fc.string(), fc.nat(), (vector, key, number) => {
-      const context = encodeContext('shop', key, vector);
-      expect(decodeContext('shop', key, context)).toEqual(vector);
-      expect(decodeContext('shop', `${key}x`, context)).toBeNull();
-      expect(decodeContext('bank', key, context)).toBeNull();
+      const context = encodeContext(SHOP, key, vector);
+      expect(decodeContext(SHOP, key, context)).toEqual(vector);
+      expect(decodeContext(SHOP, `${key}x`, context)).toBeNull();
+      expect(decodeContext({ ...SHOP, name: 'bank' }, key, context)).toBeNull();
+      expect(decodeContext({ ...SHOP, id: 'b' }, key, context)).toBeNull();
+      expect(decodeContext({ ...SHOP, id: null }, key, context)).toEqual(vector);
       const at = number % context.length;
       const edited = context.slice(0, at) + (context[at] === 'A' ? 'B' : 'A') + context.slice(at + 1);
       for (const bad of [edited, context.slice(0, at), `${context}.`])
-        expect(decodeContext('shop', key, bad)).toBeNull();
+        expect(decodeContext(SHOP, key, bad)).toBeNull();
     }),
     { numRuns: 30 * MORE },
   );
 });
 
 it.each([0, 1.5, MAX_COUNT + 1, 1e300])('refuses the count %d, also with a correct checksum', (count) => {
-  expect(decodeContext('shop', 'k', encodeContext('shop', 'k', [['n1', count]]))).toBeNull();
+  expect(decodeContext(SHOP, 'k', encodeContext(SHOP, 'k', [['n1', count]]))).toBeNull();
 });
 
 it('fits into the headers of a request with the most actors that a key can have', () => {
@@ -34,5 +37,5 @@ it('fits into the headers of a request with the most actors that a key can have'
     { length: MAX_ACTORS },
     (_, i) => [`node-${i % 10}@k3x9a0b1c2d3e/${i}`, 1 + prng.below(2 ** 40)] as const,
   );
-  expect(encodeContext('shop', 'k', vector).length).toBeLessThan(15_000);
+  expect(encodeContext(SHOP, 'k', vector).length).toBeLessThan(15_000);
 });

@@ -74,6 +74,14 @@ describe('the conflict store under every fault', () => {
     120_000,
   );
 
+  it.each(['replace@2', 'rollback@2,partition@0.5'])('keeps its promises under an operator: %s', (faults) => {
+    for (const seed of [1, 2, 3]) {
+      const small = { nodes: 3, opsPerSecond: 20, keys: 10, seconds: 6, tombstoneGraceMs: 100 };
+      const options = drawn(seed, { ...small, mode: 'vv', nemesis: readNemesis(faults) });
+      expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
+    }
+  });
+
   it('runs the same run again, to the last message', () => {
     const [first, again, other] = [7, 7, 8].map((seed) =>
       simulateConflictStore(drawn(seed, { nodes: 3, seconds: 2 })),

@@ -99,9 +99,10 @@ describe.runIf(SOAK)('what the seeds choose, together', () => {
         ...[
           'refused',
           'unknown outcomes',
-          ...FAULTS.filter(({ drawn, needsActors }) => drawn.share > 0 && !needsActors).map(
-            ({ name }) => name,
-          ),
+          ...FAULTS.filter(
+            ({ drawn, needsActors, needsConflictStore }) =>
+              drawn.share > 0 && !needsActors && !needsConflictStore,
+          ).map(({ name }) => name),
         ],
       ].sort(),
     );

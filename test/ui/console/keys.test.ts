@@ -42,7 +42,7 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await lights('siblings-register.conflicted');
     await press('Replace 2 siblings');
     await shows('form', 'This is the list of all siblings');
-    await shows('.versions .tag', 'n1: 1');
+    await shows('.versions .tag', ': 1|n1@');
     await page.getByLabel('value').fill('"milk and tea"');
     await cluster.put(KEY, 'rice');
     await shows('.versions h2', '3 siblings');

@@ -31,11 +31,11 @@ export function httpTransport({ url, ...access }: HttpAddress): Transport {
 }
 
 /**
- * Checks that a node of the Raft store answers at this address, and returns a transport to it.
- * @throws UsageError if the node runs another store
+ * Checks that a node answers at this address, and returns its store.
+ * @throws UsageError if it is a worker on PostgreSQL
  * @throws Error if no node answers
  */
-export async function connectHttp(address: HttpAddress): Promise<Transport> {
+export async function identifyStore(address: HttpAddress): Promise<'raft' | 'conflict'> {
   const { status, body } = await requestJson(`${address.url}/health`, address);
   if (!isFields(body) || (status !== 200 && body.code === undefined))
     throw new Error('no node answers there');
@@ -44,10 +44,5 @@ export async function connectHttp(address: HttpAddress): Promise<Transport> {
       `${address.url} is a worker on PostgreSQL, and admin is for the Raft store`,
       `workers join and leave by themselves, and GET ${address.url}/members lists them`,
     );
-  if (body.store === 'conflict')
-    throw new UsageError(
-      `${address.url} is a node of the conflict store, and admin is for the Raft store`,
-      `its nodes are fixed and have no leader, and GET ${address.url}/members lists them`,
-    );
-  return httpTransport(address);
+  return body.store === 'conflict' ? 'conflict' : 'raft';
 }

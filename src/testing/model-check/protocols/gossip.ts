@@ -8,6 +8,7 @@ import {
   gossipMachine,
 } from '../../../../machines/gossip/gossip.machine.ts';
 import type { Findings } from '../../../../machines/gossip/messages.ts';
+import { NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
 import { answer, startComparison } from '../../../replica/gossip/anti-entropy.ts';
@@ -79,7 +80,13 @@ export function gossipModel(
     const isSpent = effects.some(({ type }) => type === 'number.spent');
     return { ...node, versions: snapshot.context.versions, floor: node.floor + (isSpent ? 1 : 0) };
   };
-  const ownerOf = (id: string, { floor }: Node) => ({ node: id, cluster: nodes, incarnationId: 'a', floor });
+  const ownerOf = (id: string, { floor }: Node) => ({
+    node: id,
+    cluster: nodes,
+    lineage: NO_LINEAGE,
+    incarnationId: 'a',
+    floor,
+  });
   const take = (id: string, node: Node, items: readonly Item[]): Node =>
     items.reduce(
       (now, item) =>

@@ -1,0 +1,64 @@
+import { type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
+
+/**
+ * For each incarnation of a node that started with data, the position from which it continues: the previous incarnation
+ * of its directory, and that incarnation's highest event number on the disk. This is comparable to the timeline history
+ * of PostgreSQL.
+ *
+ *     n1@a  1 ── 2 ── 3 ── 4        the directory is copied after event 2
+ *                └─ n1@b  3 ── 4    a start from the copy: { 'n1@b': ['n1@a', 2] }
+ *
+ * The events of `n1@b` include 1 and 2 of `n1@a`, and are concurrent with 3 and 4. After an ordinary restart they
+ * include all earlier events, so a vector needs no entries for earlier incarnations.
+ */
+export type Lineage = { readonly [incarnation: string]: VectorEntry };
+
+export const NO_LINEAGE: Lineage = {};
+
+const ACTOR = /^((.+)@[0-9A-Za-z]+)(\/(?:[2-9]|[1-9][0-9]{1,8}))?$/s;
+
+/** The parts of an actor's name. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */
+type ActorName = { readonly node: string; readonly incarnation: string; readonly suffix: string };
+
+/** Splits the name of an actor. Returns null if no node of a cluster can have this actor. */
+export function parseActor(actor: string): ActorName | null {
+  const [, incarnation, node, suffix = ''] = ACTOR.exec(actor) ?? [];
+  return incarnation === undefined || node === undefined ? null : { node, incarnation, suffix };
+}
+
+/**
+ * Whether the first event is the second one or follows it. An actor continues the actors of earlier incarnations that
+ * have its suffix.
+ */
+export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineage: Lineage): boolean {
+  if (later[1] < count) return false;
+  if (later[0] === actor) return true;
+  if (lineage === NO_LINEAGE) return false;
+  const from = parseActor(later[0]);
+  const to = parseActor(actor);
+  if (from === null || to === null || from.node !== to.node || from.suffix !== to.suffix) return false;
+  let position: VectorEntry = [from.incarnation, later[1]];
+  while (position[0] !== to.incarnation) {
+    const parent = lineage[position[0]];
+    // Numbers fall along every true lineage, so this loop also ends for one with a cycle.
+    if (parent === undefined || parent[1] < count || parent[1] >= position[1]) return false;
+    position = parent;
+  }
+  return true;
+}
+
+/** Removes the entries of a vector that an entry of a later incarnation includes. */
+export function prune(vector: VersionVector, lineage: Lineage): VersionVector {
+  if (vector.length < 2 || lineage === NO_LINEAGE) return vector;
+  // A key can have hundreds of actors. Only those of one node with the same suffix need a comparison.
+  const groups = new Map<string, VectorEntry[]>();
+  for (const entry of vector) {
+    const name = parseActor(entry[0]);
+    const key = name === null ? entry[0] : `${name.node}@${name.suffix}`;
+    groups.set(key, [...(groups.get(key) ?? []), entry]);
+  }
+  if (groups.size === vector.length) return vector;
+  const keepLatest = (group: VectorEntry[]) =>
+    group.filter((entry) => !group.some((other) => other !== entry && includes(other, entry, lineage)));
+  return vectorOf([...groups.values()].flatMap(keepLatest));
+}

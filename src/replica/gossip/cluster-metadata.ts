@@ -1,0 +1,103 @@
+import { increment, join, type VectorEntry, vectorOf } from '../../../machines/clocks/version-vector.ts';
+import type { Metadata } from '../../../machines/gossip/messages.ts';
+import { canonical, sameJson } from '../../../machines/json.ts';
+import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
+import { formatLanes, hashItem } from './digest-trie.ts';
+
+/** The metadata of a node that has not met its cluster yet. */
+export function createMetadata(members: readonly string[]): Metadata {
+  return { id: null, memberships: vectorOf(members.map((name) => [name, 1])), lineage: NO_LINEAGE };
+}
+
+/** The names of the current members, in ascending order. */
+export function listMembers({ memberships }: Pick<Metadata, 'memberships'>): string[] {
+  return memberships.filter(([, changes]) => changes % 2 === 1).map(([name]) => name);
+}
+
+/**
+ * A node's copy of the metadata of its cluster. The metadata only grows, so copies converge in any order of merges.
+ * Hello messages carry all of it, and other messages its digest.
+ */
+export class ClusterMetadata {
+  #value: Metadata;
+  #digest: string;
+  #members: readonly string[];
+  readonly #onChange: (after: Metadata, before: Metadata) => void;
+
+  constructor(value: Metadata, onChange: (after: Metadata, before: Metadata) => void) {
+    this.#value = value;
+    this.#digest = computeDigest(value);
+    this.#members = listMembers(value);
+    this.#onChange = onChange;
+  }
+
+  get value(): Metadata {
+    return this.#value;
+  }
+
+  get digest(): string {
+    return this.#digest;
+  }
+
+  get members(): readonly string[] {
+    return this.#members;
+  }
+
+  /** Whether a node is a member or has been one. */
+  knows(node: string): boolean {
+    return this.#value.memberships.some(([name]) => name === node);
+  }
+
+  /** Whether this metadata belongs to another cluster. Two nodes without a cluster id must name the same members. */
+  isForeign({ id, memberships }: Metadata): boolean {
+    const own = this.#value;
+    if (id === null && own.id === null) return !sameJson(memberships, own.memberships);
+    return id !== null && own.id !== null && id !== own.id;
+  }
+
+  /** Merges the metadata of a node of the same cluster. */
+  merge(other: Metadata): void {
+    const own = this.#value;
+    // A node without a cluster id has its members only from its options, which do not change an existing cluster.
+    const founded = own.id === null ? other : own;
+    this.#set({
+      id: founded.id,
+      memberships: own.id === other.id ? join(own.memberships, other.memberships) : founded.memberships,
+      lineage: mergeLineages(own.lineage, other.lineage),
+    });
+  }
+
+  /** Gives a new cluster its id. */
+  found(id: string): void {
+    this.#set({ ...this.#value, id });
+  }
+
+  /** Records the position from which an incarnation of this node continues. */
+  addIncarnation(incarnation: string, parent: VectorEntry): void {
+    this.#set({ ...this.#value, lineage: { ...this.#value.lineage, [incarnation]: parent } });
+  }
+
+  /** Adds or removes a member. Repeating a change has no effect. */
+  setMember(node: string, isMember: boolean): void {
+    if (this.#members.includes(node) === isMember) return;
+    this.#set({ ...this.#value, memberships: increment(this.#value.memberships, node) });
+  }
+
+  #set(value: Metadata): void {
+    const digest = computeDigest(value);
+    if (digest === this.#digest) return;
+    const before = this.#value;
+    this.#value = value;
+    this.#digest = digest;
+    this.#members = listMembers(value);
+    this.#onChange(value, before);
+  }
+}
+
+function mergeLineages(own: Lineage, other: Lineage): Lineage {
+  return Object.keys(other).length === 0 ? own : { ...other, ...own };
+}
+
+function computeDigest(value: Metadata): string {
+  return formatLanes(hashItem('', canonical(value)));
+}

@@ -1,0 +1,86 @@
+import type { Item } from '../../../machines/conflict-store/items.ts';
+import { compareEntries } from '../../../machines/register/lww-entry.ts';
+import { eventOf, merge } from '../../../machines/register/versions.ts';
+import type { Timers } from '../../runtime/ports.ts';
+import { counted } from '../../util/format.ts';
+import type { Gossip } from './gossip.ts';
+import type { Timestamps } from './item-journal.ts';
+
+type ItemOf<Kind> = Extract<Item, { kind: Kind }>;
+
+/** After a warning, further keys are only counted for this long. */
+const REPORT_MS = 1000;
+
+/**
+ * Recognizes deleted writes whose tombstones have been removed. They come from a peer that was restored from an old
+ * copy of its directory, or that was not a member for some time.
+ */
+export class DeletedWrites {
+  readonly #gossip: Gossip;
+  readonly #timestamps: Timestamps;
+  readonly #timers: Timers;
+  readonly #warn: (text: string) => void;
+  /** For each recent warning, the number of further keys that it concerns. */
+  readonly #counts = new Map<string, number>();
+
+  constructor(gossip: Gossip, timestamps: Timestamps, timers: Timers, warn: (text: string) => void) {
+    this.#gossip = gossip;
+    this.#timestamps = timestamps;
+    this.#timers = timers;
+    this.#warn = warn;
+  }
+
+  /** Replaces the deleted writes in a peer's item with new tombstones. Returns the item itself if it has none. */
+  filter(item: Item, from: string): Item {
+    if (item.kind === 'crdt') return item;
+    const filtered = item.kind === 'lww' ? this.#filterEntry(item, from) : this.#filterVersions(item);
+    if (filtered !== item)
+      this.#report(`${from} had values that were deleted earlier, and they stay deleted`, item);
+    return filtered;
+  }
+
+  #filterVersions(item: ItemOf<'vv'>): Item {
+    const { clock, items, metadata } = this.#gossip;
+    const seen = item.versions.filter((slot) => slot.version !== null && clock.hasSeen(eventOf(slot)));
+    if (seen.length === 0) return item;
+    const merged = merge(items.versions(item.name), seen, metadata.value.lineage);
+    // A merge keeps a slot of its second argument only if the first knows nothing of that event.
+    const deleted = new Set(seen.filter((slot) => merged.includes(slot)));
+    if (deleted.size === 0) return item;
+    return {
+      ...item,
+      versions: item.versions.map((slot) => (deleted.has(slot) ? { ...slot, version: null } : slot)),
+    };
+  }
+
+  #filterEntry(item: ItemOf<'lww'>, from: string): Item {
+    const { clock, items } = this.#gossip;
+    const { name, entry } = item;
+    if (entry.event === undefined) return item;
+    if (clock.hasSeen(entry.event)) {
+      const own = items.entry(name);
+      if (own !== null && compareEntries(entry, own) <= 0) return item;
+      return { ...item, entry: { ts: entry.ts, deleted: true, value: null } };
+    }
+    // The clock never includes the last writes of a lost disk. This may be the only copy of such a write, so it stays.
+    if (entry.ts <= (this.#timestamps.removedTs ?? -1) && items.entry(name) === null) {
+      this.#report(
+        `${from} had values that are older than a removed tombstone, and may have been deleted before`,
+        item,
+      );
+    }
+    return item;
+  }
+
+  #report(text: string, { name }: Item): void {
+    const count = this.#counts.get(text);
+    this.#counts.set(text, count === undefined ? 0 : count + 1);
+    if (count !== undefined) return;
+    this.#warn(`${text}: the key ${name}`);
+    this.#timers.set(text, REPORT_MS, () => {
+      const more = this.#counts.get(text) ?? 0;
+      if (more > 0) this.#warn(`${text}: ${counted(more, 'more key')}`);
+      this.#counts.delete(text);
+    });
+  }
+}

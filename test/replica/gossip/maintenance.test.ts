@@ -1,0 +1,262 @@
+import { describe, expect, it } from 'vitest';
+import { MODES, type Mode } from '../../../machines/conflict-store/operations.ts';
+import { canonical, type Json } from '../../../machines/json.ts';
+import { eventOf, read } from '../../../machines/register/versions.ts';
+import { soakOnly } from '../../support/more.ts';
+import { ReplicaCluster } from '../../support/replica-cluster.ts';
+
+/** Replicas with disks, under an operator who replaces, restores and removes them. */
+class Operated extends ReplicaCluster {
+  readonly #mode: Mode;
+
+  constructor(mode: Mode, nodes = 3) {
+    super({ nodes, seed: 1, syncMs: 2, graceMs: 200 });
+    this.#mode = mode;
+    this.run(1500);
+  }
+
+  /** Replaces the values that the node has, or deletes them. */
+  change(node: string, key: string, value?: Json): void {
+    const context = this.replica(node).versions(canonical(key)).map(eventOf);
+    const kind = this.#mode === 'vv' ? 'vv' : 'kv';
+    if (value === undefined) this.submit(node, 1, { type: `${kind}_delete`, key, context });
+    else this.submit(node, 1, { type: `${kind}_write`, key, value, context });
+    this.run(5);
+  }
+
+  /** The values of a key at each running node. */
+  values(key: string): Json[][] {
+    return this.running.map((node) => {
+      const replica = this.replica(node);
+      const entry = replica.entry(canonical(key));
+      if (entry !== null) return entry.deleted ? [] : [entry.value];
+      return read(replica.versions(canonical(key)))
+        .map(({ value }) => value)
+        .sort();
+    });
+  }
+
+  restore(node: string, snapshot: ReturnType<Operated['snapshot']>, clockBackMs = 0): void {
+    this.disk(node).replace(snapshot);
+    this.restart(node, clockBackMs);
+  }
+
+  snapshot(node: string) {
+    return this.disk(node).restored;
+  }
+
+  state(node: string): string {
+    return this.replica(node).readiness.state;
+  }
+
+  awaitReady(node: string, step = () => this.run(1)): void {
+    const endMs = this.schedule.nowMs + 20_000;
+    while (this.state(node) !== 'ready' && this.schedule.nowMs < endMs) step();
+    expect(this.state(node)).toBe('ready');
+  }
+
+  fill(count: number): void {
+    for (let i = 0; i < count; i += 1) this.change('n1', `k${i}`, 'x'.repeat(20_000));
+    this.run(300);
+  }
+
+  get allTombstones(): string[] {
+    return this.running.flatMap((node) => this.tombstones(node));
+  }
+}
+
+const everywhere = (...values: Json[]) => [values, values, values];
+
+describe('an empty node', () => {
+  it('is ready only when it has all keys, also after a crash halfway', () => {
+    const cluster = new Operated('vv');
+    cluster.fill(80);
+    for (const node of cluster.names) {
+      cluster.restore(node, null);
+      while ([...(cluster.snapshot(node)?.items ?? [])].length === 0) cluster.run(1);
+      expect(cluster.replica(node).readiness).toMatchObject({ state: 'syncing', total: 80 });
+      cluster.cutOff(node);
+      cluster.restart(node);
+      cluster.run(10_000);
+      expect(cluster.state(node)).toBe('waiting');
+      cluster.cut.clear();
+      cluster.awaitReady(node);
+      expect([...(cluster.snapshot(node)?.items ?? [])]).toHaveLength(80);
+    }
+  });
+
+  it('does not take another empty node for the cluster', () => {
+    const cluster = new Operated('vv');
+    cluster.change('n3', 'k', 'a');
+    cluster.cutOff('n3');
+    cluster.restore('n1', null);
+    cluster.restore('n2', null);
+    cluster.run(10_000);
+    expect(cluster.replica('n1').readiness).toEqual({ state: 'waiting', peers: ['n3'] });
+    cluster.cut.clear();
+    cluster.awaitReady('n1');
+    cluster.awaitReady('n2');
+    expect(cluster.values('k')).toEqual(everywhere('a'));
+  });
+
+  it('needs only one filled peer, and is then ready alone', () => {
+    const cluster = new Operated('vv');
+    cluster.crash('n3');
+    cluster.restore('n1', null);
+    cluster.awaitReady('n1');
+    cluster.crash('n2');
+    cluster.restart('n1');
+    cluster.awaitReady('n1');
+  });
+
+  it('becomes ready although new writes fill every message of a comparison', () => {
+    const cluster = new Operated('lww', 2);
+    cluster.networkFaults = { ...cluster.networkFaults, delayMs: [20, 20] };
+    cluster.restore('n2', null);
+    let writes = 0;
+    cluster.awaitReady('n2', () => {
+      writes += 1;
+      cluster.change('n1', `k${writes % 4}`, 'é'.repeat(45_000));
+    });
+  });
+});
+
+describe('a node that starts from an old copy of its directory', () => {
+  it.each([0, 3_600_000])('replaces no write that it has lost, with its clock %d ms back', (clockBackMs) => {
+    const cluster = new Operated('vv');
+    cluster.change('n1', 'k', '0');
+    const snapshot = cluster.snapshot('n1');
+    cluster.change('n1', 'k', 'a');
+    for (const value of ['b', 'c']) {
+      cluster.run(2000);
+      cluster.cutOff('n1');
+      cluster.restore('n1', snapshot, clockBackMs);
+      // Its numbers pass those of the lost writes.
+      for (let i = 0; i < 5; i += 1) cluster.change('n1', 'k', value);
+      cluster.cut.clear();
+    }
+    cluster.run(2000);
+    expect(cluster.values('k')).toEqual(everywhere('a', 'b', 'c'));
+  });
+
+  describe.each(MODES)('in mode %s', (mode) => {
+    it('brings no deleted key back, also to nodes that never had the key', () => {
+      const cluster = new Operated(mode);
+      for (const node of cluster.names) cluster.change(node, `of ${node}`, 'old');
+      cluster.change('n2', 'kept', 'old');
+      cluster.run(20);
+      const snapshot = cluster.snapshot('n1');
+      for (const node of cluster.names) cluster.change('n2', `of ${node}`);
+      cluster.run(5000);
+      expect(cluster.allTombstones).toEqual([]);
+      for (const node of ['n2', 'n3']) {
+        cluster.restore(node, null);
+        cluster.awaitReady(node);
+        cluster.restart(node);
+      }
+      cluster.cutOff('n1');
+      cluster.restore('n1', snapshot);
+      cluster.change('n1', 'new', 'alone');
+      cluster.cut.clear();
+      cluster.run(6000);
+      for (const node of cluster.names) expect(cluster.values(`of ${node}`)).toEqual(everywhere());
+      expect(cluster.values('kept')).toEqual(everywhere('old'));
+      expect(cluster.values('new')).toEqual(everywhere('alone'));
+      expect(cluster.allTombstones).toEqual([]);
+      expect(cluster.notices.join()).toContain('n1 had values that were deleted earlier');
+    });
+
+    it('brings back a write that only the copy has', () => {
+      const cluster = new Operated(mode);
+      cluster.cutOff('n1');
+      cluster.change('n1', 'rare', 'a');
+      cluster.run(20);
+      const snapshot = cluster.snapshot('n1');
+      cluster.restore('n1', null);
+      cluster.cut.clear();
+      cluster.change('n1', 'other');
+      cluster.run(6000);
+      cluster.restore('n1', snapshot);
+      cluster.run(3000);
+      expect(cluster.values('rare')).toEqual(everywhere('a'));
+      expect(cluster.notices.join().includes('older than a removed tombstone')).toBe(mode === 'lww');
+    });
+  });
+});
+
+it.each<readonly [string, number]>([
+  ['cut off', 1000],
+  ['connected', 100],
+  ...soakOnly(['connected', 1000] as const),
+])('keeps vectors short while a node that is %s restarts %d times', (link, restarts) => {
+  const cluster = new Operated('vv');
+  cluster.change('n1', 'k', 0);
+  cluster.run(100);
+  if (link === 'cut off') cluster.cutOff('n1');
+  for (let i = 1; i <= restarts; i += 1) {
+    cluster.restart('n1');
+    cluster.change('n1', 'k', i);
+    if (link === 'connected') cluster.awaitReady('n1');
+    expect(
+      cluster
+        .replica('n1')
+        .versions('"k"')
+        .map(({ version }) => version?.vc.length),
+    ).toEqual([2]);
+  }
+  cluster.cut.clear();
+  cluster.run(2000);
+  expect(cluster.values('k')).toEqual(everywhere(restarts));
+  expect(cluster.snapshot('n2')?.counters.clock).toHaveLength(1);
+});
+
+it('keeps a version of an earlier start beside a blind write', () => {
+  const cluster = new Operated('vv');
+  cluster.change('n1', 'k', 'a');
+  cluster.restart('n1');
+  cluster.submit('n1', 1, { type: 'vv_write', key: 'k', value: 'b', context: [] });
+  cluster.run(2000);
+  expect(cluster.values('k')).toEqual(everywhere('a', 'b'));
+});
+
+it.each(MODES)('drops tombstones without a removed node, which can still return (%s)', (mode) => {
+  const cluster = new Operated(mode);
+  cluster.change('n3', 'deleted', 'a');
+  cluster.run(500);
+  cluster.cutOff('n3');
+  cluster.change('n3', 'unreplicated', 'b');
+  cluster.crash('n3');
+  cluster.change('n1', 'deleted');
+  cluster.run(5000);
+  expect(cluster.allTombstones).toHaveLength(2);
+  cluster.replica('n1').metadata.setMember('n3', false);
+  cluster.run(5000);
+  expect(cluster.allTombstones).toEqual([]);
+
+  cluster.cut.clear();
+  cluster.start('n3');
+  cluster.run(5000);
+  expect(cluster.state('n3')).toBe('outside');
+  expect(cluster.values('unreplicated')).toEqual(everywhere('b'));
+  cluster.change('n1', 'later', 'c');
+  cluster.replica('n2').metadata.setMember('n3', true);
+  cluster.awaitReady('n3');
+  expect(cluster.values('later')).toEqual(everywhere('c'));
+  cluster.run(5000);
+  expect(cluster.values('deleted')).toEqual(everywhere());
+  expect(cluster.allTombstones).toEqual([]);
+});
+
+it('exchanges no keys with a directory of another cluster', () => {
+  const cluster = new Operated('vv');
+  cluster.change('n3', 'foreign', 'a');
+  const snapshot = cluster.snapshot('n3');
+  for (const node of cluster.names) cluster.restore(node, null);
+  cluster.change('n1', 'own', 'b');
+  cluster.run(2000);
+  cluster.restore('n3', snapshot);
+  cluster.run(10_000);
+  expect(cluster.names.map((node) => cluster.state(node))).toEqual(['ready', 'ready', 'foreign']);
+  expect(cluster.values('foreign')).toEqual([[], [], ['a']]);
+  expect(cluster.values('own')).toEqual([['b'], ['b'], []]);
+});
