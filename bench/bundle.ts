@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
-/** Measured code runs as users run it: bundled as `npm run build` bundles it, with the flags of the program. */
-export const NODE_FLAGS = ['--max-semi-space-size=64'];
+/** Measured code runs as users run it: bundled as `npm run build` bundles it. */
 const ALIAS = { rxjs: './node_modules/rxjs/dist/esm/index.js' };
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
@@ -41,7 +40,7 @@ export async function bundleOf(script: string, dir: string): Promise<string> {
  * @throws Error when it fails; what it has to say about that goes to stderr
  */
 export async function runBundle<T>(bundle: string, task: unknown): Promise<T> {
-  const child = spawn(process.execPath, [...NODE_FLAGS, bundle, JSON.stringify(task)], {
+  const child = spawn(process.execPath, [bundle, JSON.stringify(task)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   let output = '';

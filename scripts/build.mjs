@@ -130,15 +130,12 @@ const partsOfRxjs = {
     }),
 };
 
-// Log entries survive many collections of young objects. With a larger young generation, a node under load
-// needs a fifth less time (measured with npm run bench:node). V8 accepts this size only on its command line.
-const shebang = '#!/usr/bin/env -S node --max-semi-space-size=64';
 // The executable is valid both as an ES module, as in the package, and as CommonJS. Node 21, and 22 before
 // 22.7, loads it as CommonJS when it is copied elsewhere. So its text has no `import` or `export` statements.
 // The check of the Node version runs first, in any version that can parse the file. The function is in
 // parentheses so that V8 compiles it at once. Without them, V8 parses the text twice, and a node starts a
 // fifth slower. `import()` of node:fs would also load its streams and promises.
-const banner = `${shebang}
+const banner = `#!/usr/bin/env node
 const [__major, __minor] = process.versions.node.split('.').map(Number);
 if (__major < ${oldestMajor} || (__major === ${oldestMajor} && __minor < ${oldestMinor})) {
   console.error('actorum needs Node.js ${oldestNode} or later, and this is ' + process.version + ': install a later one from https://nodejs.org');

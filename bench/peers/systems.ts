@@ -9,7 +9,7 @@ import { monotonicMs, sleep } from '../../src/host/clock.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
 import { freePorts } from '../../test/support/served-cluster.ts';
-import { bundleOf, NODE_FLAGS } from '../bundle.ts';
+import { bundleOf } from '../bundle.ts';
 import { familyCpuMsOf } from '../cpu.ts';
 
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
@@ -105,7 +105,7 @@ export class System {
     const database = (await this.#postgres()).urlOf('admin');
     const bundle = await bundleOf('peers/row-per-actor.ts', this.#dir);
     const [{ http }] = (await membersOf(1)) as [Member];
-    const args = [...NODE_FLAGS, bundle, new URL(`http://${http}`).port, database];
+    const args = [bundle, new URL(`http://${http}`).port, database];
     const { url, start } = this.#server('node', args, http, '/ready');
     await start();
     return url;

@@ -1,10 +1,10 @@
+import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { freshSeed } from './entropy.ts';
 
 /** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
 const YOUNG_BYTES = { actors: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
 const GROWTH_PERCENT = { actors: 200, keys: 40 } as const;
-const CHECK_MS = 50;
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
 export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
@@ -17,8 +17,8 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   // The nodes of a cluster allocate alike. With equal limits they would all collect at once, and no majority would answer.
   const percent = GROWTH_PERCENT[load] * (0.75 + (freshSeed() % 500) / 1000);
   setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
-  // The executable allows a young generation of 128 MiB, for Maelstrom nodes. That would be a third of this process.
-  // V8 reads the limit only at its start, and the factor at each growth.
+  // Node 24 lets the young generation grow to 128 MiB, which almost doubles the memory of a node and saves no time.
+  // V8 reads the limit only at its start, and the factor at each growth. The size changes only in a collection.
   let factor = 2;
   const limitGrowth = () => {
     const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
@@ -27,5 +27,5 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
     factor = wanted;
   };
   limitGrowth();
-  setInterval(limitGrowth, CHECK_MS).unref();
+  new PerformanceObserver(limitGrowth).observe({ type: 'gc' });
 }
