@@ -55,19 +55,13 @@ export function chartActions<TContext, TEvent extends EventObject, TEffect exten
     return event as Given<T>;
   }
 
-  /**
-   * The function with a check of its events. `narrows` has the function without the check, for callers that know the
-   * event.
-   */
+  /** The function with a check of its events. */
   function pure<T extends Types, R>(
     types: T,
     fn: (context: TContext, event: Given<T>) => R,
   ): (context: TContext, event: TEvent) => R {
     if (types.length === 0) return fn as (context: TContext, event: TEvent) => R;
-    const narrows = { types, to: fn };
-    return Object.assign((context: TContext, event: TEvent) => fn(context, narrow(types, event)), {
-      narrows,
-    });
+    return (context, event) => fn(context, narrow(types, event));
   }
 
   return {

@@ -1,7 +1,7 @@
 import type { AnyStateMachine, EventObject } from 'xstate';
 import { Plans } from './plans.ts';
-import { Programs } from './programs.ts';
 import { RecordingCopy } from './recording-copy.ts';
+import { Run } from './run.ts';
 import { isDirect } from './scope.ts';
 import { internalsOf, type Machine, type Snapshot } from './xstate.ts';
 
@@ -11,16 +11,9 @@ export type AccelerateOptions = {
    * filled again, which costs time but does not change any result.
    */
   readonly limit?: number;
-  /**
-   * After this many steps for the same type of event from the same configuration, they are compiled to a function of
-   * their own (default 100; Infinity for never). Compiling takes some tens of microseconds. Where `new Function` is
-   * not allowed, nothing is compiled.
-   */
-  readonly compileAfter?: number;
 };
 
 const DEFAULT_LIMIT = 10_000;
-const DEFAULT_COMPILE_AFTER = 100;
 
 /**
  * Returns a copy of the machine whose `transition` is several times faster: it records the steps of XState and
@@ -32,21 +25,17 @@ const DEFAULT_COMPILE_AFTER = 100;
  */
 export function accelerate<M extends AnyStateMachine>(
   machine: M,
-  { limit = DEFAULT_LIMIT, compileAfter = DEFAULT_COMPILE_AFTER }: AccelerateOptions = {},
+  { limit = DEFAULT_LIMIT }: AccelerateOptions = {},
 ): M {
   const accelerated = machine.provide({}) as M;
   const internals = internalsOf(accelerated);
   const plans = new Plans(internals, () => new RecordingCopy(internalsOf(machine.provide({}))), limit);
-  const programs = new Programs(plans, compileAfter);
   const stock = internals.transition;
   const transition: Machine['transition'] = (snapshot, event, scope) => {
     const configuration = isOurs(snapshot, internals) ? plans.configurationOf(snapshot) : null;
-    if (configuration !== null && isDirect(scope)) {
-      const program = configuration.programs.get(event?.type);
-      if (program !== undefined) return program(snapshot, event, scope);
-      if (isOrdinary(event)) return programs.step(configuration, snapshot, event, scope);
-    }
-    return stock(snapshot, event, scope);
+    if (configuration === null || !isDirect(scope) || !isOrdinary(event))
+      return stock(snapshot, event, scope);
+    return new Run(plans, configuration, snapshot, event, scope).complete();
   };
   return Object.assign(accelerated, { transition });
 }

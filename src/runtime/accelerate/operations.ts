@@ -70,13 +70,11 @@ export type Operation = {
   /** ASSIGN: throws an error that names the place, because spawning is not supported. */
   readonly spawn: (() => never) | null;
   readonly event: EventTemplate | null;
-  /** PATCH: the shapes of the patches so far, for which programs are compiled. */
-  readonly shapes: (readonly string[])[];
 };
 
 export function operationOf(kind: number, type: string, given: Partial<Operation>): Operation {
   const [does, action, params, paramsOf, spawn, event] = [undefined, undefined, undefined, null, null, null];
-  return { kind, type, does, action, params, paramsOf, spawn, event, shapes: [], ...given };
+  return { kind, type, does, action, params, paramsOf, spawn, event, ...given };
 }
 
 /** XState's own resolvers. They identify the actions that XState made, and carry them out. */
@@ -152,12 +150,6 @@ function compile(action: UserFunction | undefined, type: string, params: unknown
  * - `pureUpdate` on an `assign`: a function of context and event that returns the same patch as the assignment.
  * - `pureEffects` on an `enqueueActions`: a function of context and event that returns the events which the action
  *   emits, in order. The action must have no other effect.
- *
- * In a machine with marks, contexts and patches must be plain objects with string keys. (XState also copies symbol
- * keys.)
- *
- * A marked function may have a field `narrows` with `types` and `to`: for events of these types, `to` is called
- * instead.
  */
 export type Marks = {
   readonly type?: unknown;

@@ -1,12 +1,7 @@
-import type { EventObject } from 'xstate';
 import type { Test } from './guards.ts';
 import { type Operation, Slot } from './operations.ts';
 import type { RecordingCopy } from './recording-copy.ts';
-import type { DirectScope } from './scope.ts';
 import type { Machine, Snapshot, StateNode } from './xstate.ts';
-
-/** A compiled function for one type of event in one configuration: see `program.ts`. */
-export type Program = (snapshot: Snapshot, event: EventObject, scope: DirectScope) => Snapshot;
 
 /** The operations of a microstep, and the configuration after it. */
 export type Plan = {
@@ -31,8 +26,6 @@ export type Choice = {
   readonly test: Test | null;
   /** The selected microstep; null when there is none, or `test` must be called first. */
   readonly plan: Plan | null;
-  /** For the root of a tree: how often it was used since it was last compiled. */
-  uses: number;
   yes: Choice | null;
   no: Choice | null;
 };
@@ -46,8 +39,6 @@ export type Configuration = {
   /** The snapshot of the recording copy for this configuration. */
   readonly copySnapshot: Snapshot;
   readonly choices: Map<string, Choice>;
-  /** The compiled programs, by type of event. */
-  readonly programs: Map<string, Program>;
   eventless: Choice | null;
   /** By the numbers of the transitions that are taken. */
   readonly plans: Map<string, Plan>;
@@ -143,7 +134,7 @@ export class Plans {
     const { test, transitions } = copy.select(copySnapshot, type, answers);
     const isTaken = transitions !== null && transitions.length > 0;
     const plan = isTaken ? this.#plan(configuration, transitions) : null;
-    return { configuration, type, answers, test, plan, uses: 0, yes: null, no: null };
+    return { configuration, type, answers, test, plan, yes: null, no: null };
   }
 
   #plan(configuration: Configuration, transitions: Parameters<RecordingCopy['take']>[1]): Plan {
@@ -181,18 +172,11 @@ export class Plans {
     const copySnapshot = this.#copy.snapshotAt(like, orders, like.value);
     const nodes = orders.map((order) => this.#nodes[order] as StateNode);
     const { value, tags } = copySnapshot;
-    const learnt = { choices: new Map(), programs: new Map(), eventless: null, plans: new Map() };
+    const learnt = { choices: new Map(), eventless: null, plans: new Map() };
     const configuration: Configuration = { copy: this.#copy, nodes, value, tags, copySnapshot, ...learnt };
     this.#configurations.set(orders.join(), configuration);
     note(nodes, { configuration, value });
     return configuration;
-  }
-
-  /** Reserves space for a program if there is any. The cache is never cleared for a program. */
-  hasRoomFor(pieces: number): boolean {
-    if (this.#size + pieces > this.#limit) return false;
-    this.#size += pieces;
-    return true;
   }
 
   #grow(): void {

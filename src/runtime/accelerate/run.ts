@@ -16,7 +16,6 @@ import {
 } from './operations.ts';
 import { type Choice, type Configuration, outputOf, type Plan, type Plans } from './plans.ts';
 import type { DirectScope } from './scope.ts';
-import { noteShape } from './shapes.ts';
 import type { ActionArgs, BuiltIn, Snapshot } from './xstate.ts';
 
 type Pure<T> = (context: object, event: EventObject) => T;
@@ -61,46 +60,21 @@ export class Run {
   }
 
   /**
-   * Handles the event from a choice on, and returns the snapshot after it.
+   * Handles the event, and returns the snapshot after it.
    *
    * Only this loop repeats logic of XState: eventless transitions come first, and are selected again while they
    * change something; then come the queued events. The number of microsteps is limited.
    */
-  proceed(from: Choice): Snapshot {
-    return this.#settle(this.#step(this.#choose(from)), null, 1);
-  }
-
-  /**
-   * Does the same, for a program that has executed the first microstep.
-   *
-   * @param isNew whether a new snapshot is needed
-   * @param from the current node in the selection of eventless transitions; null for its root
-   * @param microsteps the number of microsteps so far
-   */
-  settle(
-    reached: Configuration,
-    context: object,
-    isNew: boolean,
-    from: Choice | null,
-    microsteps: number,
-  ): Snapshot {
-    this.#configuration = reached;
-    this.#context = context;
-    return this.#settle(isNew, from, microsteps);
-  }
-
-  #settle(changedAlready: boolean, from: Choice | null, microsteps: number): Snapshot {
+  complete(): Snapshot {
     const plans = this.#plans;
-    let isNew = changedAlready;
-    let begun = from;
+    let isNew = this.#step(this.#choose(plans.choice(this.#configuration, this.#event.type)));
     let asksEventless = true;
     const limit = plans.machine.options?.maxIterations ?? Number.POSITIVE_INFINITY;
-    for (let iteration = microsteps; this.#status === 'active'; iteration++) {
+    for (let iteration = 1; this.#status === 'active'; iteration++) {
       if (iteration > limit) throw plans.limitError(this.#configuration, limit);
       const eventless: Plan | null = asksEventless
-        ? this.#choose(begun ?? plans.eventlessChoice(this.#configuration))
+        ? this.#choose(plans.eventlessChoice(this.#configuration))
         : null;
-      begun = null;
       let plan = eventless;
       if (plan === null) {
         if (this.#queue.length === 0) break;
@@ -157,12 +131,9 @@ export class Run {
     for (let i = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation;
       switch (operation.kind) {
-        case PATCH: {
-          const patch = (operation.does as Pure<object>)(this.#context, this.#event);
-          noteShape(operation.shapes, patch);
-          this.#update(patch);
+        case PATCH:
+          this.#update((operation.does as Pure<object>)(this.#context, this.#event));
           break;
-        }
         case EFFECTS:
           this.#emitAll((operation.does as Pure<readonly EventObject[]>)(this.#context, this.#event));
           break;

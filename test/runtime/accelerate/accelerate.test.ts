@@ -120,9 +120,7 @@ describe('it replays', () => {
       if (configuration === null) throw new Error('the snapshot does not refer to its machine');
       // New types of events also fill the cache.
       const type = i % 7 === 6 ? `new${i}` : `a${(i * i) % 5}`;
-      snapshot = new Run(plans, configuration, snapshot, { type }, scope).proceed(
-        plans.choice(configuration, type),
-      );
+      snapshot = new Run(plans, configuration, snapshot, { type }, scope).complete();
       largest = Math.max(largest, plans.size);
     }
     expect(largest).toBe(100);

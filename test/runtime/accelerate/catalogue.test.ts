@@ -76,7 +76,7 @@ function stepper(machine: AnyStateMachine): (situation: Situation) => object {
 
 /** Compares the steps of a chart with those of its accelerated copy. */
 function comparison(chart: AnyStateMachine): (situation: Situation) => void {
-  const accelerated = accelerate(chart, { compileAfter: 3 });
+  const accelerated = accelerate(chart);
   const [stock, fast] = [stepper(chart), stepper(accelerated)];
   return ({ snapshot: { value, context }, event }) => {
     const expected = stock({ snapshot: chart.resolveState({ value, context } as never), event });

@@ -82,12 +82,9 @@ export class Pair {
   readonly #stock: Side;
   readonly #fast: Side;
 
-  /**
-   * @param limit the size of the accelerator's cache
-   * @param compileAfter the number of steps before a program is compiled
-   */
-  constructor(machine: AnyStateMachine, calls: Calls, limit: number, compileAfter = 1) {
-    const accelerated = accelerate(machine, { limit, compileAfter });
+  /** @param limit the size of the accelerator's cache */
+  constructor(machine: AnyStateMachine, calls: Calls, limit: number) {
+    const accelerated = accelerate(machine, { limit });
     this.#stock = new Side(machine, calls);
     this.#fast = new Side(accelerated, calls);
   }

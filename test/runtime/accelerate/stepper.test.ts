@@ -7,7 +7,6 @@ import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
-import { runCommand } from '../../support/command.ts';
 import { soakOnly } from '../../support/more.ts';
 
 afterEach(() => {
@@ -66,16 +65,6 @@ describe('--no-accelerate', () => {
     expect(argsOf('--no-accelerate')).toContain('--no-accelerate');
     expect(argsOf()).not.toContain('--no-accelerate');
     expect(() => argsOf('--no-accelerate', '--bin', 'other.py')).toThrow('--bin is "other.py"');
-  });
-
-  it('a simulation has the same trace where code generation is forbidden', async () => {
-    const args = ['--seed', '7', '--time-limit', '1', '--json'];
-    const program = ['--disallow-code-generation-from-strings', 'dist/actorum.js', 'sim'];
-    const forbidden = spawnSync('node', [...program, ...args], { encoding: 'utf8' });
-    const allowed = await runCommand(simCommand, args);
-    expect([forbidden.status, forbidden.stderr]).toEqual([0, '']);
-    expect(JSON.parse(forbidden.stdout).traceHash).toMatch(/^[0-9a-f]{16}$/);
-    expect(forbidden.stdout).toBe(allowed.stdout);
   });
 
   it('is an option of node', () => {

@@ -6,8 +6,6 @@ import { Calls, EVENT_TYPES } from './user-functions.ts';
 
 /** Cache sizes: some are never reached, and some are so small that entries are removed often. */
 const LIMITS = [10_000, 10_000, 10_000, 20, 3] as const;
-/** Programs are compiled at once, after a few steps, or never. */
-const COMPILE_AFTER = [1, 2, 1, 3, Number.POSITIVE_INFINITY] as const;
 const MAX_MACHINE_BYTES = 300;
 const MAX_EVENTS = 16;
 
@@ -33,8 +31,7 @@ export function runTrial({ machine, events }: Trial): number {
   const calls = new Calls();
   const tape = new Tape(events);
   const limit = tape.pick(LIMITS);
-  const compileAfter = tape.pick(COMPILE_AFTER);
-  const pair = new Pair(randomMachine(new Tape(machine), calls), calls, limit, compileAfter);
+  const pair = new Pair(randomMachine(new Tape(machine), calls), calls, limit);
   pair.start();
   const steps = Math.ceil(events.length / 3);
   for (let i = 0; i < steps; i++) {

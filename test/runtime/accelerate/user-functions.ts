@@ -167,13 +167,9 @@ export class UserFunctions {
         this.#calls.note(name, { context, event }, undefined);
         return does({ context, event }, undefined);
       };
-      const type = this.#tape.pick(EVENT_TYPES);
-      // The variant for one type of event behaves in the same way.
-      const narrows = { types: [type], to: (context: Context, event: Event) => pure(context, event) };
-      const marked = Object.assign((context: Context, event: Event) => pure(context, event), { narrows });
       return Object.assign(
         wrap(({ context, event }: Args) => pure(context, event)),
-        { [mark]: marked },
+        { [mark]: pure },
       ) as unknown as Loose;
     };
   }
