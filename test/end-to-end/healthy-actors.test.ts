@@ -84,6 +84,14 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     expect(nodes.output('n1')).toContain('it has filled the heap');
   });
 
+  it.runIf(SOAK || store === 'Raft')('a step that a full heap has stalled runs again', async () => {
+    const { client, start, listStates } = await plan(['n1']);
+    await start('n1', HEALTHY);
+    await client.actor('healthy', 'a').send({ type: 'WORK', work: 'thrash' });
+    await expect.poll(listStates, PATIENCE).toEqual(['succeeded']);
+    expect(await client.actor('healthy', 'b').send({ type: 'FINISH' })).toMatchObject({ value: 'succeeded' });
+  });
+
   it('a node hands over while its code does not load, and exits if that has changed or is gone', async () => {
     const ids = ['n1', 'n2', ...(store === 'Raft' ? ['n3'] : [])];
     const { nodes, client, start } = await plan(ids);
