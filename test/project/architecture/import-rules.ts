@@ -56,7 +56,7 @@ const NODE_ONLY = [
   '^src/storage/files/',
   '^src/replica/open-disk\\.ts$',
   '^src/actors/step/actor-monitor\\.ts$',
-  '^src/actors/executor/(child-process|sandbox|task-board|task-tracker|watchdog)\\.ts$',
+  '^src/actors/executor/(child-process|code-version|sandbox|task-board|task-tracker|watchdog)\\.ts$',
 ];
 
 /** The files of src/cli/ that test or show something. All others belong to commands for production. */
