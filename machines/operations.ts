@@ -308,6 +308,9 @@ export function isDefinite(code: number): boolean {
   return DEFINITE.has(code);
 }
 
+/** A `harmless` step ran without a crash but changed nothing, as with a dead letter. Its later attempts are not recorded. */
+export type AttemptKind = 'begun' | 'suspended' | 'harmless';
+
 /** The outcome of an operation, for the client. */
 export type Outcome =
   | {
@@ -328,6 +331,8 @@ export type Outcome =
   | { readonly type: 'compact_ok' }
   | { readonly type: 'forget_ok' }
   | { readonly type: 'restore_ok' }
+  /** An owner's record of a step that may end its process. No client gets it. */
+  | { readonly type: 'step_attempt'; readonly kind: AttemptKind }
   | { readonly type: 'call_ok'; readonly body: JsonEvent }
   | {
       readonly type: 'send_ok';

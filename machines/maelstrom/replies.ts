@@ -111,6 +111,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'compact_ok':
     case 'forget_ok':
     case 'restore_ok':
+    case 'step_attempt':
       return { type: outcome.type };
     case 'ryw_read_ok':
       return rywFields(outcome);

@@ -1,7 +1,7 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex } from '@noble/hashes/utils.js';
 import type { ActorRow, IndexedFields } from '../../machines/durable/changes.ts';
-import { groupKey } from './stored-actors.ts';
+import { groupKey, isSameSummary } from './stored-actors.ts';
 
 /**
  * The entries of `meta.indexes`, as both stores keep them. An entry is the text `field/group/id`, and has no content.
@@ -31,23 +31,17 @@ export function diffEntries(
   before: ActorRow | null,
   after: ActorRow | null,
 ): { readonly removed: readonly string[]; readonly added: readonly string[] } {
-  const [was, is] = [describeEntries(name, before), describeEntries(name, after)];
-  if (was === NO_ENTRIES && is === NO_ENTRIES) return { removed: [], added: [] };
-  const isSameGroup = was.suffix === is.suffix;
-  const listOwn = ({ fields, suffix, type }: Entries, other: Entries) =>
-    Object.entries(fields)
-      .map(([field, value]) => ({ name: field, text: String(value) }))
-      .filter((condition) => !(isSameGroup && matchesField(other.fields, condition)))
-      .map((condition) => fieldPrefix(type, condition) + suffix);
-  return { removed: listOwn(was, is), added: listOwn(is, was) };
+  return { removed: listMissing(name, before, after), added: listMissing(name, after, before) };
 }
 
-type Entries = { readonly type: string; readonly fields: IndexedFields; readonly suffix: string };
-
-const NO_ENTRIES: Entries = { type: '', fields: {}, suffix: '' };
-
-function describeEntries(name: string, row: ActorRow | null): Entries {
-  if (row === null || row.summary.stamp === '') return NO_ENTRIES;
+/** Lists the entries of `row` that `other` lacks. */
+function listMissing(name: string, row: ActorRow | null, other: ActorRow | null): readonly string[] {
+  if (row === null || row.summary.stamp === '') return [];
   const type = name.slice(0, name.indexOf('/') + 1);
-  return { type, fields: row.fields, suffix: `${groupKey(type, row.summary)}/${name.slice(type.length)}` };
+  const shared = other !== null && isSameSummary(row.summary, other.summary) ? other.fields : {};
+  const suffix = `${groupKey(type, row.summary)}/${name.slice(type.length)}`;
+  return Object.entries(row.fields)
+    .map(([field, value]) => ({ name: field, text: String(value) }))
+    .filter((condition) => !matchesField(shared, condition))
+    .map((condition) => fieldPrefix(type, condition) + suffix);
 }

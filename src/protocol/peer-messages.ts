@@ -301,6 +301,8 @@ function isOutcome(value: unknown): boolean {
       return isStorable(value.value) && isOptionalCount(value.written);
     case 'read_large':
       return isCount(value.bytes);
+    case 'step_attempt':
+      return isText(value.kind);
     case 'call_ok':
       return isBody(value.body);
     case 'send_ok':

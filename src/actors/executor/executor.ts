@@ -14,7 +14,7 @@ import { innerFrames } from '../../util/format.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
-import type { ActorReport, Command, Report } from './protocol.ts';
+import type { ActorReport, Command, Report, Returned } from './protocol.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
 export type Launch = (listener: LinkListener, reportsTasks: boolean) => Link;
@@ -38,11 +38,6 @@ export type LinkListener = {
 
 /** Reports that an executor has exited, so that the steps and invocations it was running are lost. */
 export type Loss = Extract<ExecutorEffect, { type: 'recover' }>;
-
-/** The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed. */
-export type Returned<T> =
-  | { readonly value: T; readonly failure?: undefined }
-  | { readonly failure: string; readonly isLost?: true };
 
 type ExecutorOwner = {
   receive(message: ActorReport | Loss): void;
@@ -259,7 +254,7 @@ export class Executor {
   #receive(reports: readonly Report[]): void {
     for (const report of reports) {
       if (report.type === 'notice') emit(this.notices, report);
-      else if (report.type === 'return') this.#return(report.id, report as Returned<unknown>);
+      else if (report.type === 'return') this.#return(report.id, report);
       else if (this.#isRunning) this.#owner?.receive(report);
     }
   }

@@ -116,6 +116,11 @@ export type ActorReport =
       readonly retriedError?: string;
     };
 
+/** The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed. */
+export type Returned<T> =
+  | { readonly value: T; readonly failure?: undefined }
+  | { readonly failure: string; readonly isLost?: true };
+
 export type Report =
   | ActorReport
   | {
@@ -124,5 +129,5 @@ export type Report =
       readonly actor?: string;
       readonly text: string;
     }
-  /** The answer to a `call` command: the return value, or an error message in `failure`. */
-  | { readonly type: 'return'; readonly id: number; readonly value?: unknown; readonly failure?: string };
+  /** The answer to a `call` command. */
+  | ({ readonly type: 'return'; readonly id: number } & Returned<unknown>);

@@ -167,13 +167,12 @@ export class Runner {
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
     const { event, forInvocations, ...plain } = result;
     const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
-    const { row: written } = writesOf(result);
-    if (row !== null && written != null) report.delta = diffRows(row, written);
+    if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
     else if (result.kind === 'refused' && event !== undefined) report.event = { type: String(event.type) };
-    const after = written === undefined ? row : written;
+    const { row: after = row } = writesOf(result);
     // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
     if (after?.needsRecovery && cause.type !== 'index') report.sources = this.#findSources(name, after);
     if (forInvocations !== undefined) {
@@ -262,12 +261,7 @@ export class Runner {
       else kept.push(report);
     }
     const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
-    kept.push({
-      type: 'fault',
-      name,
-      reason,
-      ...(from === null ? { isCertain: true } : { invocation: from }),
-    });
+    kept.push({ type: 'fault', name, reason, source: from === null ? 'actor' : { key: from } });
     if (from !== null) this.#attempts.mute(name, from);
     // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
     this.#reports = kept;
@@ -342,7 +336,7 @@ export class Runner {
         const fault = ms === undefined ? void call() : sandbox.limit(call, ms);
         if (fault == null) return;
         const reason = `${formatName(actor)} fails: it has held the thread for ${ms} ms; let long work await something`;
-        this.#report({ type: 'fault', name: actor, reason, stack: fault.stack });
+        this.#report({ type: 'fault', name: actor, reason, stack: fault.stack, source: 'invocations' });
       });
       done += 1;
       if (nowMs() > endMs) break;

@@ -15,12 +15,13 @@ export type ValidateCall = {
   readonly text: string | null;
 };
 
-export type Validation = {
-  /** The schema's output, encoded. Null if the machine has no schema for the value, or if the value is invalid. */
+export type Validation = Valid | { readonly issues: readonly Issue[] };
+
+export type Valid = {
+  /** The schema's output, encoded. Null if the machine has no schema for the value. */
   readonly text: string | null;
-  readonly issues?: readonly Issue[];
   /** Set if the event cannot create its actor, because the input schema rejects the default input `{ id }`. */
-  readonly implicitIssues?: readonly Issue[] | undefined;
+  readonly implicitIssues: readonly Issue[] | undefined;
 };
 
 export async function validateField(
@@ -34,15 +35,12 @@ export async function validateField(
     field === 'input'
       ? input && (await validate(input, value))
       : events && (await validateEvent(events, value as AnyEventObject));
-  if (parsed?.issues !== undefined) return { text: null, issues: parsed.issues };
+  if (parsed?.issues !== undefined) return { issues: parsed.issues };
   const implicit =
     field === 'event' && input !== undefined && !isExplicit ? await validate(input, { id }) : undefined;
   if (parsed === undefined) return { text: null, implicitIssues: implicit?.issues };
   if (field === 'event' && !isClientEvent(parsed.value))
-    return {
-      text: null,
-      issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }],
-    };
+    return { issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }] };
   try {
     return {
       text: types.codec.encode(parsed.value, (path) => field + path),
@@ -50,7 +48,7 @@ export async function validateField(
     };
   } catch (error) {
     if (!(error instanceof Unstorable)) throw error;
-    return { text: null, issues: [{ path: [], message: error.message }] };
+    return { issues: [{ path: [], message: error.message }] };
   }
 }
 

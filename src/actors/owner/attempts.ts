@@ -1,16 +1,11 @@
-import type { IdempotencyKey } from '../../../machines/operations.ts';
+import type { AttemptKind, IdempotencyKey, Outcome } from '../../../machines/operations.ts';
 import { type Edit, formatName } from '../step/step.ts';
+import type { Request } from './idempotency.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
 /** An actor is suspended after this many recorded attempts of one step. The very first attempt is not recorded. */
 export const MAX_COUNTED_ATTEMPTS = 4;
-
-/** The kinds of attempt records. The kind is stored in the `hash` field of an idempotency record. */
-const BEGUN = 0;
-const SUSPENDED = 1;
-/** The step ran without a crash but changed nothing, as with a dead letter. Later attempts are not recorded. */
-const HARMLESS = 2;
 
 const NO_EDIT: Edit = { type: 'attempt', invocations: new Map() };
 
@@ -18,7 +13,7 @@ type AttemptsHost = {
   /** A hash of the deployed machines. It is part of each record's key, so changing them resets the counts. */
   readonly fingerprint: number;
   /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
-  record(actor: LoadedActor, edit: Edit, key: IdempotencyKey, hash: number, done: () => void): void;
+  record(actor: LoadedActor, edit: Edit, request: Request): void;
 };
 
 /** A step whose attempts are being counted. `number` is the sequence number of its next attempt record. */
@@ -78,7 +73,7 @@ export class StepAttempts {
     const counted = this.#counted.get(job);
     if (counted === undefined) return;
     this.#counted.delete(job);
-    if (isHarmless && counted.attempts > 0) this.#record(counted, NO_EDIT, HARMLESS);
+    if (isHarmless && counted.attempts > 0) this.#record(counted, NO_EDIT, 'harmless');
     const [first] = this.#suspects;
     if (!this.#suspects.delete(counted)) return;
     // The job was removed from its queue before its turn as a suspect came. Just let its actor continue.
@@ -91,12 +86,13 @@ export class StepAttempts {
     const { actor } = counted.job;
     this.#store.load(actor.name, buildKey(counted), ({ storedResult }) => {
       if (storedResult === null || storedResult === 'expired') return this.#decide(counted);
-      if (storedResult.hash === HARMLESS) {
+      const { kind } = storedResult.outcome as Extract<Outcome, { type: 'step_attempt' }>;
+      if (kind === 'harmless') {
         counted.attempts = 0;
         return this.#queue.schedule(actor);
       }
       counted.number += 1;
-      counted.attempts = storedResult.hash === SUSPENDED ? 0 : counted.attempts + 1;
+      counted.attempts = kind === 'suspended' ? 0 : counted.attempts + 1;
       this.#lookUp(counted);
     });
   }
@@ -111,7 +107,7 @@ export class StepAttempts {
 
   #attempt(counted: Counted): void {
     counted.attempts += 1;
-    this.#record(counted, NO_EDIT, BEGUN, () => this.#queue.schedule(counted.job.actor));
+    this.#record(counted, NO_EDIT, 'begun', () => this.#queue.schedule(counted.job.actor));
   }
 
   #suspend(counted: Counted): void {
@@ -121,20 +117,24 @@ export class StepAttempts {
     const isExternal = job.cause.type === 'message' && job.cause.message.isExternal;
     if (job.actor.row === null || isExternal) job.fault = { reason };
     else {
-      const edit = {
-        type: 'suspend',
-        reason: `${formatName(job.actor.name)} fails: ${reason}`,
-        isCertain: true,
-      } as const;
-      this.#record(counted, edit, SUSPENDED);
+      const text = `${formatName(job.actor.name)} fails: ${reason}`;
+      this.#record(counted, { type: 'suspend', reason: text, source: 'actor' }, 'suspended');
     }
     this.#queue.schedule(job.actor);
   }
 
-  #record(counted: Counted, edit: Edit, hash: number, done = () => {}): void {
-    const key = buildKey(counted);
+  #record(counted: Counted, edit: Edit, kind: AttemptKind, reply = () => {}): void {
+    const idempotencyKey = buildKey(counted);
     counted.number += 1;
-    this.#host.record(counted.job.actor, edit, key, hash, done);
+    this.#host.record(counted.job.actor, edit, {
+      idempotencyKey,
+      outcome: { type: 'step_attempt', kind },
+      hash: 0,
+      ifIndex: undefined,
+      startByMs: Number.POSITIVE_INFINITY,
+      storedResult: null,
+      reply,
+    });
   }
 }
 

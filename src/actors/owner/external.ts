@@ -1,6 +1,6 @@
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { findJsonFault } from '../../protocol/values.ts';
-import type { Returned } from '../executor/executor.ts';
+import type { Returned } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { splitName } from '../model/record.ts';
@@ -54,17 +54,14 @@ export class ExternalValidator {
     const type = this.#host.types.get(splitName(to)[0]);
     const event: unknown = JSON.parse(text);
     if (!isClientEvent(event))
-      return { problem: 'an event must be an object with a type, which does not begin with "xstate."' };
+      return invalid('an event must be an object with a type, which does not begin with "xstate."');
     const fault = findJsonFault(text, event, 'the event');
-    if (fault !== null) return { problem: fault };
+    if (fault !== null) return invalid(fault);
     // Accept the event if the actor type is unknown. The step that delivers it reports that error.
-    if (type === undefined) return {};
+    if (type === undefined) return { kind: 'valid', event: text };
     if (type.schemas !== null) return null;
-    return knowsEvent(type.machine, event.type)
-      ? {}
-      : {
-          problem: `the machine ${type.machine.id} does not know ${event.type.slice(0, MAX_PROBLEM_LENGTH)}`,
-        };
+    if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text };
+    return invalid(`the machine ${type.machine.id} does not know ${event.type}`);
   }
 
   /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
@@ -80,25 +77,27 @@ export class ExternalValidator {
     };
     this.#timers.add(name);
     timers.set(name, SCHEMA_TIMEOUT_MS, () =>
-      end({ problem: `its schema takes more than ${SCHEMA_TIMEOUT_MS} ms` }),
+      end(invalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
     );
     const call: ValidateCall = { type, id, field: 'event', text: message.event };
     executor.call<Validation>('validate', call, (returned) => {
       if (!this.#timers.has(name)) return;
       if (returned.failure !== undefined && returned.isLost) timers.set(name, RETRY_MS, () => end());
-      else end(toChecked(returned));
+      else end(toChecked(returned, message.event));
     });
   }
 }
 
-function toChecked(returned: Returned<Validation>): Checked {
-  if (returned.failure !== undefined) return { problem: `its schema fails: ${returned.failure}` };
-  const { text, issues, implicitIssues } = returned.value;
-  if (issues !== undefined) return { problem: formatIssues('event', issues) };
-  return {
-    event: text ?? undefined,
-    creationProblem: implicitIssues && formatIssues('input', implicitIssues),
-  };
+function toChecked(returned: Returned<Validation>, given: string): Checked {
+  if (returned.failure !== undefined) return invalid(`its schema fails: ${returned.failure}`);
+  if ('issues' in returned.value) return invalid(formatIssues('event', returned.value.issues));
+  const { text, implicitIssues } = returned.value;
+  const creationProblem = implicitIssues && formatIssues('input', implicitIssues);
+  return { kind: 'valid', event: text ?? given, creationProblem };
+}
+
+function invalid(reason: string): Checked {
+  return { kind: 'invalid', reason: reason.slice(0, MAX_PROBLEM_LENGTH) };
 }
 
 function formatIssues(field: string, issues: readonly Issue[]): string {

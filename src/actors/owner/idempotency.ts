@@ -34,6 +34,8 @@ export type Request = {
   /** The wall-clock deadline for starting the step. A later request is rejected, as its client will soon give up. */
   readonly startByMs: number;
   readonly reply: Reply;
+  /** The outcome to store, if the owner itself has made the request. */
+  readonly outcome?: Outcome;
   /** For an external event: the in-flight events with its key, including itself. They run in order. */
   readonly copies?: Set<Request>;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */

@@ -130,7 +130,10 @@ export class Owner {
     });
     this.#attempts = new StepAttempts(store, queue, {
       fingerprint: host.types.fingerprint,
-      record: (...record) => this.#record(...record),
+      record: (actor, edit, request) => {
+        this.#turns.runEdit(queue.createJob(actor, edit, request));
+        host.wake();
+      },
     });
     this.#turns = new Turns({
       ...host,
@@ -332,23 +335,8 @@ export class Owner {
       type: 'suspend',
       reason: `${formatName(culprit.actor)} fails: ${reason}`,
       stack,
-      isCertain: true,
+      source: 'actor',
     });
-  }
-
-  /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
-  #record(
-    actor: LoadedActor,
-    edit: Edit,
-    idempotencyKey: IdempotencyKey,
-    hash: number,
-    done: () => void,
-  ): void {
-    const startByMs = Number.POSITIVE_INFINITY;
-    const request = { idempotencyKey, hash, ifIndex: undefined, startByMs, storedResult: null, reply: done };
-    const job = this.#queue.createJob(actor, edit, request);
-    this.#turns.runEdit(job);
-    this.#host.wake();
   }
 
   /** Applies a job's result to the in-memory actor, and queues its write. */
@@ -448,14 +436,14 @@ export class Owner {
   /** Builds the idempotency record of a request. Returns undefined if a retry must execute the request again. */
   #buildRecord(
     name: string,
-    { idempotencyKey, plain, hash }: Request,
+    { idempotencyKey, plain, hash, outcome: own }: Request,
     cause: JobCause | Edit,
     result: StepResult,
   ): ActorChange['request'] {
     const refusal = result.kind === 'refused' ? result.error : undefined;
     if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
     if (cause.type === 'message' && result.kind !== 'stepped') return undefined;
-    const outcome = outcomeWithoutStep(cause, result);
+    const outcome = own ?? outcomeWithoutStep(cause, result);
     const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     if (plain === undefined) return record;
     if (refusal !== undefined)
@@ -531,7 +519,6 @@ export class Owner {
 
 /** Returns the response for a rejection, a deletion or an internal update. Undefined if the response is a snapshot. */
 function outcomeWithoutStep(cause: JobCause | Edit, result: StepResult): Outcome | undefined {
-  if (cause.type === 'attempt' || cause.type === 'suspend') return { type: 'write_ok' };
   if (result.kind === 'refused') return result.error;
   const isDeletion = cause.type === 'remove' || (cause.type === 'discard' && result.kind === 'unchanged');
   return isDeletion ? { type: 'delete_ok' } : undefined;

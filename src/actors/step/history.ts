@@ -7,7 +7,7 @@ import { isError, selectFields } from '../model/error-fields.ts';
 import { listInvocations, splitName } from '../model/record.ts';
 import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
 import { type StepResult, writesOf } from './result.ts';
-import type { Cause, Edit } from './step.ts';
+import { type Cause, type Edit, eventTextOf } from './step.ts';
 
 /**
  * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it
@@ -61,12 +61,7 @@ function formatEvent(
   event: StepResult['event'],
 ): JsonText {
   // Prefer the event's original text, because the machine may have modified the event object.
-  const sent =
-    cause.type === 'send'
-      ? cause.event
-      : cause.type === 'message'
-        ? (cause.checked?.event ?? cause.message.event)
-        : '';
+  const sent = eventTextOf(cause);
   const isPlain = sent.startsWith('{') && sent.length <= MAX_EVENT_LENGTH;
   if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : (sent as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };

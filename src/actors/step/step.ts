@@ -9,7 +9,7 @@ import {
   type Resting,
 } from '../../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
-import type { ActorRequest } from '../../../machines/durable/requests.ts';
+import { type ActorRequest, isRequestType } from '../../../machines/durable/requests.ts';
 import { jsonList } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { richText } from '../../protocol/rich-json.ts';
@@ -86,14 +86,10 @@ export type Cause = { readonly traceparent?: string | undefined } & (
 );
 
 /** The result of validating an external event, which an application has sent with the SQL function `actorum.send`. */
-export type Checked = {
-  /** The reason why the event is invalid. If set, the event becomes a dead letter. */
-  readonly problem?: string;
-  /** The reason why the event cannot create its actor. It matters only if the actor does not exist. */
-  readonly creationProblem?: string | undefined;
-  /** The encoded event after parsing by its schema. It is delivered instead of the original. */
-  readonly event?: string | undefined;
-};
+export type Checked =
+  | { readonly kind: 'invalid'; readonly reason: string }
+  /** `event` is the schema's output. `creationProblem` says why the event cannot create a missing actor. */
+  | { readonly kind: 'valid'; readonly event: string; readonly creationProblem?: string | undefined };
 
 /** Internal jobs that the runtime handles itself, without running user code. */
 export type Edit =
@@ -105,13 +101,8 @@ export type Edit =
   | { readonly type: 'attempt'; readonly invocations: ReadonlyMap<string, Invocation> }
   | ({ readonly type: 'suspend' } & Suspension);
 
-/** A fault outside a step. By default, it suspends the actor only if the actor still has invocations. */
-export type Suspension = Fault & {
-  /** If set, an active actor without invocations is suspended too. */
-  readonly isCertain?: true;
-  /** The key of the invocation at fault. If set, the actor is suspended only if it still has that invocation. */
-  readonly invocation?: string;
-};
+/** A fault outside a step. It suspends the actor only if its `source` still runs. An invocation is named by its key. */
+export type Suspension = Fault & { readonly source: 'actor' | 'invocations' | { readonly key: string } };
 
 /** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
 export type Fault = { readonly reason: string; readonly stack?: string | undefined };
@@ -154,9 +145,10 @@ export function step(
   if (type === undefined) return refuseUnknownType(name, cause);
   if (cause.type === 'index')
     return row === null ? UNCHANGED : reindex(types, type, name, row, context, fault);
-  const { problem, creationProblem } = (cause.type === 'message' && cause.checked) || {};
-  if (problem !== undefined) return { kind: 'deadLetter', reason: problem };
-  if (creationProblem !== undefined && row === null) return { kind: 'deadLetter', reason: creationProblem };
+  const checked = cause.type === 'message' ? cause.checked : undefined;
+  if (checked?.kind === 'invalid') return { kind: 'deadLetter', reason: checked.reason };
+  if (checked?.creationProblem && row === null)
+    return { kind: 'deadLetter', reason: checked.creationProblem };
   // Drop a message addressed to a child of a deleted actor. Delivering it would recreate the actor.
   if (row === null && cause.type === 'message' && cause.message.child !== undefined) return UNCHANGED;
   const resting = restingStateOf(row);
@@ -339,9 +331,7 @@ function runMachine(
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
       if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
-      const isRepair =
-        isResumed || cause.type === 'resume' || cause.type === 'retry' || cause.type === 'replace';
-      isIgnored = !(delivery?.run() ?? (isRepair || storesUpgrade(cause, upgrade.hasChanged, hasStarted)));
+      isIgnored = !(delivery?.run() ?? (isResumed || isStored(cause, upgrade.hasChanged, hasStarted)));
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
         const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not take ${event?.type}`;
@@ -401,10 +391,18 @@ export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
   return cause.type === 'recover' || cause.type === 'index' || 'onlyToStart' in cause;
 }
 
-/** Reports whether a `migrate` or `recover` step must save the changes that loading has made to the actor. */
-function storesUpgrade(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
-  if (cause.type === 'migrate') return !('onlyToStart' in cause) || hasStarted;
-  return cause.type === 'recover' && hasChanged;
+/** Reports whether a step that delivers no event is stored. The flags tell what loading has done to the actor. */
+function isStored(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
+  if ('onlyToStart' in cause) return hasStarted;
+  if (cause.type === 'recover') return hasChanged;
+  return isRequestType(cause.type) && cause.type !== 'fire';
+}
+
+/** Returns the encoded event of a request or a message, and an empty text for other triggers. */
+export function eventTextOf(cause: Cause | Edit): string {
+  if (cause.type === 'send') return cause.event;
+  if (cause.type !== 'message') return '';
+  return cause.checked?.kind === 'valid' ? cause.checked.event : cause.message.event;
 }
 
 function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
@@ -440,8 +438,7 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
     return { event, run: () => live.deliver(to, event) };
   }
-  if (cause.type === 'message')
-    return prepareMessage(live, { ...cause.message, event: cause.checked?.event ?? cause.message.event });
+  if (cause.type === 'message') return prepareMessage(live, { ...cause.message, event: eventTextOf(cause) });
   if (cause.type !== 'send') return null;
   const event = codec.decode(cause.event, live) as AnyEventObject;
   return { event, run: () => !environment.refusesEvent(event.type) && live.deliver([live.name], event) };
@@ -531,7 +528,7 @@ function describeCause(row: ActorRow | null, cause: Cause): string {
     const name = /^\d+\./.test(promise.id) && !promise.src.startsWith('xstate.') ? promise.src : promise.id;
     return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
   }
-  const text = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  const text = eventTextOf(cause);
   const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
   if (cause.type === 'migrate') return 'its migration';
   return (
@@ -665,18 +662,17 @@ export function showUnreadable(row: ActorRow, reason: string): Shown {
   return { row: withStatus(row, 'error', reason), takes: [], fault: reason };
 }
 
-/** Applies an internal update to an actor's row. Does nothing if the actor is suspended or paused. */
+/** Applies an internal update to an actor's row. Does nothing unless the actor is active. */
 export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
-  const details = parseDetails(row);
-  if (details.suspended !== undefined || details.isPaused) return UNCHANGED;
+  if (row.summary.status !== 'active') return UNCHANGED;
   if (edit.type === 'suspend') {
-    const { reason, stack, isCertain, invocation } = edit;
-    if (invocation !== undefined && !listInvocations(row).some(({ key }) => key === invocation))
+    const { reason, stack, source } = edit;
+    if (source === 'invocations' && !row.needsRecovery) return UNCHANGED;
+    if (typeof source === 'object' && !listInvocations(row).some(({ key }) => key === source.key))
       return UNCHANGED;
-    if (!row.needsRecovery && !(isCertain && restingStateOf(row) === 'active')) return UNCHANGED;
     return suspend(row, { text: reason, isUnreadable: false, stack });
   }
-  const { children = [] } = details;
+  const { children = [] } = parseDetails(row);
   const counted = children.map((child) => {
     const invocation = child.invocation && edit.invocations.get(child.key);
     return invocation === undefined ? child : { ...child, invocation };

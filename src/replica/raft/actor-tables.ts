@@ -3,7 +3,7 @@ import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../mach
 import type { Json, JsonText } from '../../../machines/json.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
 import { measureDelta } from '../../protocol/delta.ts';
-import type { FieldCondition } from '../../protocol/index-entries.ts';
+import { diffEntries, type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
 import {
   groupKey,
   type HistoryEntry,
@@ -31,7 +31,6 @@ import {
   type WrittenRow,
   writeTexts,
 } from './actor-texts.ts';
-import { FIELDS, listEntryPrefixes, writeIndexEntries } from './index-tables.ts';
 import { fromSortable, sortable } from './key-registers.ts';
 import { OUTBOX, OUTBOX_PREFIXES, OutboxTables, toMessageRecord } from './outbox-tables.ts';
 import { type FrozenItems, type StateItems, take } from './state-items.ts';
@@ -53,8 +52,9 @@ import { type FrozenItems, type StateItems, take } from './state-items.ts';
  * | `age/group/sinceMs/id` | nothing                                                  |
  * | `timers/dueMs/name`    | nothing                                                  |
  * | `recover/name`         | nothing                                                  |
+ * | `fields/entry`         | nothing; see src/protocol/index-entries.ts               |
  *
- * The last five are secondary indexes, maintained by `#put`. Each extra item costs about as much to checkpoint as 3 kB
+ * The last six are secondary indexes, maintained by `#put`. Each extra item costs about as much to checkpoint as 3 kB
  * of content, so short history steps are grouped into blocks. They stay in the actor's own item (`open`) until their
  * block is full.
  */
@@ -67,6 +67,7 @@ const STATE = 'state/';
 const AGE = 'age/';
 const TIMERS = 'timers/';
 const RECOVER = 'recover/';
+const FIELDS = 'fields/';
 /** The key prefixes of all items that describe existing actors. Deletion markers are not included. */
 export const ACTOR_PREFIXES = [
   ACTORS,
@@ -285,7 +286,9 @@ export class ActorTables {
     if (dueBefore !== dueAfter) move(timerName(own, dueBefore), timerName(own, dueAfter));
     move(before?.row.needsRecovery ? RECOVER + own : null, after?.row.needsRecovery ? RECOVER + own : null);
 
-    if (was?.stamp || is?.stamp) writeIndexEntries(items, name, before?.row ?? null, after?.row ?? null);
+    const { removed, added } = diffEntries(name, before?.row ?? null, after?.row ?? null);
+    for (const entry of removed) items.set(FIELDS + sortable(entry), undefined);
+    for (const entry of added) items.add(FIELDS + sortable(entry), NOTHING);
     if (isSameSummary(was, is)) return;
     const cut = own.indexOf('/') + 1;
     const [type, id] = [own.slice(0, cut), own.slice(cut)];
@@ -357,7 +360,9 @@ export class ActorTables {
     after: string | null,
     limit: number,
   ): string[] {
-    return this.#listSuffixes(listEntryPrefixes(type, condition, groups), after, limit);
+    const prefix = FIELDS + fieldPrefix(type, condition);
+    const prefixes = groups.map(({ key }) => `${prefix}${key}/`);
+    return this.#listSuffixes(prefixes, after, limit);
   }
 
   /**

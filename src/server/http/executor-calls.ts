@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import type { Executor, Returned } from '../../actors/executor/executor.ts';
+import type { Executor } from '../../actors/executor/executor.ts';
+import type { Returned } from '../../actors/executor/protocol.ts';
 import type { ValidateCall, Validation } from '../../actors/executor/validation.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { unavailable } from '../../actors/model/errors.ts';

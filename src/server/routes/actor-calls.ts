@@ -9,7 +9,7 @@ import {
   isPlainKey,
 } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
-import type { Validation } from '../../actors/executor/validation.ts';
+import type { Valid } from '../../actors/executor/validation.ts';
 import { type ActorType, knowsEvent } from '../../actors/model/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
@@ -177,7 +177,7 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   const found = await readOrFail(read.caller.actors, read.type.name, read.id, seen);
   const { view, takes, details = '{}', undelivered = '{}', written = 0, index } = found;
   const whole = view && jsonObject({ index: written }, view, toJson({ takes }), details, undelivered);
-  const text = whole && (await read.show({ text: whole, hasTakes: true }));
+  const text = whole && (await read.show({ text: whole, view, hasTakes: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
   const absent = view === null && read.caller.ask === null ? JSON.parse(undelivered) : {};
@@ -205,7 +205,7 @@ async function validateCall(
   { machine }: ActorType,
   call: ActorCall,
   text: string | null,
-): Promise<Validation | null> {
+): Promise<Valid | null> {
   if (call.type !== 'create' && call.type !== 'send') return null;
   const field = call.type === 'send' ? 'event' : 'input';
   const returned = await callExecutor(actors.executor, 'validate', {
@@ -216,12 +216,11 @@ async function validateCall(
   });
   if (returned.failure !== undefined)
     throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], field);
-  const { issues } = returned.value;
-  if (issues === undefined) return returned.value;
+  if ('text' in returned.value) return returned.value;
   const event = call.type === 'send' ? (call.event as AnyEventObject).type : null;
   if (event !== null && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, event))
     throw unavailable(buildUnknownEventError(call.actor, event).text);
-  throw buildInvalid(issues, field);
+  throw buildInvalid(returned.value.issues, field);
 }
 
 /**

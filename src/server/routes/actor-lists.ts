@@ -77,28 +77,24 @@ export async function countActors(
 ): Promise<{ readonly groups: readonly CountGroup[]; readonly index: number }> {
   const { caller, type, filter, seen } = selection;
   const groups = new Map<string, CountGroup>();
-  const add = ({ value, status, version, since, retrying }: Omit<CountGroup, 'count'>, count: number) => {
-    const key = JSON.stringify([value, status, version, retrying]);
+  const add = ({ since, count, ...shared }: CountGroup) => {
+    const key = JSON.stringify(shared);
     const known = groups.get(key) ?? { since, count: 0 };
     const oldest = Math.min(known.since ?? 0, since ?? 0) || null;
-    groups.set(key, {
-      value,
-      status,
-      version,
-      since: oldest,
-      ...(retrying && { retrying }),
-      count: known.count + count,
-    });
+    groups.set(key, { ...shared, since: oldest, count: known.count + count });
   };
   let index = 0;
   if (filter.where === undefined) {
     // Merge the store's groups, because the store also separates actors by the code that indexed them.
     const counted = await caller.actors.counts(type, filter, seen);
-    for (const group of counted.groups) add(group, group.count);
+    for (const group of counted.groups) add(group);
     return { groups: [...groups.values()], index: counted.index };
   }
   for await (const page of scan(selection, { after: null, limit: SCAN_PAGE_SIZE, withRows: false })) {
-    for (const { actor } of page.items) add(actor, 1);
+    for (const { actor } of page.items) {
+      const { id: _id, index: _index, fields: _fields, ...summary } = actor;
+      add({ ...summary, count: 1 });
+    }
     index = page.index;
   }
   return { groups: [...groups.values()], index };

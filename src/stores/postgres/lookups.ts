@@ -17,12 +17,13 @@ import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts
 /** This file finds actors by their indexed fields (`meta.indexes`), using the table `index_entries`. */
 
 export type Group = ActorSummary & { readonly summary: string; readonly count: number };
+export type GroupColumns = Pick<Group, 'summary' | 'count'> & { readonly content: string };
 export type Select = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>;
 
 /** SQL that counts the actors of type `$1`, grouped by state, status and version. Decode rows with `decodeGroup`. */
 export const SELECT_GROUPS = `
-  select summary, value, status, version, stamp, is_retrying as "isRetrying", sum(count) as count from $schema.summaries
-  where type = $1 group by summary, value, status, version, stamp, is_retrying having sum(count) > 0 order by summary`;
+  select summary, min(content) as content, sum(count) as count from $schema.summaries
+  where type = $1 group by summary having sum(count) > 0 order by summary`;
 
 /** Converts a row of `actor_rows` to an item of a list that is sorted by id. */
 export function decodeListed({ indexes }: ActorType, columns: ActorColumns, withRows: boolean): FoundActor {
@@ -33,8 +34,8 @@ export function decodeListed({ indexes }: ActorType, columns: ActorColumns, with
   return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
 }
 
-export function decodeGroup(row: Group): Group {
-  return { ...row, value: fromText(row.value), version: fromText(row.version) };
+export function decodeGroup({ content, summary, count }: GroupColumns): Group {
+  return { ...JSON.parse(content), summary, count };
 }
 
 // SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the
@@ -55,7 +56,7 @@ const LOOKUP = `
     case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
   from (select) one left join found on true order by name`;
 
-type Row = ActorColumns & { readonly fits: boolean | null; readonly groups: readonly Group[] | null };
+type Row = ActorColumns & { readonly fits: boolean | null; readonly groups: readonly GroupColumns[] | null };
 
 /**
  * Lists the actors that match the first condition of `filter.where`.

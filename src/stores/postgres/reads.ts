@@ -25,7 +25,15 @@ import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
-import { decodeGroup, decodeListed, type Group, lookUp, SELECT_GROUPS, type Select } from './lookups.ts';
+import {
+  decodeGroup,
+  decodeListed,
+  type Group,
+  type GroupColumns,
+  lookUp,
+  SELECT_GROUPS,
+  type Select,
+} from './lookups.ts';
 import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
 import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Topology } from './worker.ts';
@@ -181,7 +189,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
 }
 
 async function readGroups(query: Select, type: string, filter: ActorFilter): Promise<readonly Group[]> {
-  const rows = await query<Group>(SELECT_GROUPS, toText(nameOf(type, '')));
+  const rows = await query<GroupColumns>(SELECT_GROUPS, toText(nameOf(type, '')));
   return rows.map(decodeGroup).filter((group) => matchesFilter(filter, group));
 }
 

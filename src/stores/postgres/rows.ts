@@ -155,7 +155,7 @@ export function decodeOutcome(column: string): Outcome {
 /** Returns the `type/` prefix of an actor name of the form `type/id`. */
 const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
 
-type Count = ActorSummary & { readonly type: string; readonly summary: string; count: number };
+type Count = { readonly type: string; readonly summary: ActorSummary; readonly count: number };
 
 /**
  * The fields of several rows, flattened into one array in the order that the SQL function `write` expects. Null is sent
@@ -240,19 +240,8 @@ export class Writes {
         rows.push(JSON.stringify(encodeListing(row)));
       }
     }
-    for (const { type, summary, count, value, status, version, stamp, isRetrying } of this.#counts.values())
-      if (count !== 0)
-        counts.push(
-          type,
-          summary,
-          shard,
-          count,
-          toText(value),
-          toText(status),
-          toText(version),
-          toText(stamp),
-          isRetrying,
-        );
+    for (const [key, { type, summary, count }] of this.#counts)
+      if (count !== 0) counts.push(type, key, shard, count, toText(summary.status), JSON.stringify(summary));
     const messages = [this.#sent, this.#taken, this.#kept, this.#discarded];
     return [
       rows,
@@ -328,21 +317,13 @@ export class Writes {
     if (!this.#actors.has(name)) this.#originals.set(name, before?.row ?? null);
     this.#actors.set(name, after);
     if (before?.key === after?.key) return;
-    for (const [actor, by] of [
-      [before, -1],
-      [after, 1],
-    ] as const) {
-      if (actor === null) continue;
-      const { key: summary } = actor;
-      const count = this.#counts.get(summary) ?? {
-        ...actor.row.summary,
-        type: toText(prefixOf(name)),
-        summary,
-        count: 0,
-      };
-      count.count += by;
-      this.#counts.set(summary, count);
-    }
+    if (before !== null) this.#count(name, before, -1);
+    if (after !== null) this.#count(name, after, 1);
+  }
+
+  #count(name: string, { key, row }: PostgresActor, by: number): void {
+    const count = (this.#counts.get(key)?.count ?? 0) + by;
+    this.#counts.set(key, { type: toText(prefixOf(name)), summary: row.summary, count });
   }
 
   #step(

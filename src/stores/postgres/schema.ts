@@ -153,11 +153,9 @@ create table summaries (
   summary text collate "C",
   shard smallint,
   count bigint not null,
-  value text not null,
   status text not null,
-  version text not null,
-  stamp text not null,
-  is_retrying boolean not null,
+  -- The JSON of the ActorSummary.
+  content text not null,
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
 
@@ -436,8 +434,8 @@ begin
   end if;
   if counts is not null then
     fields := ${split('counts')};
-    insert into summaries (type, summary, shard, count, value, status, version, stamp, is_retrying)
-    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?, ?, ?, ?::boolean')}
+    insert into summaries (type, summary, shard, count, status, content)
+    ${selectRows('?, ?, ?::smallint, ?::bigint, ?, ?')}
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
   end if;
   if old_entries is not null then

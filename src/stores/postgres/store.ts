@@ -15,7 +15,7 @@ import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { DueTimers } from '../due-timers.ts';
-import { decodeGroup, type Group, SELECT_GROUPS } from './lookups.ts';
+import { decodeGroup, type GroupColumns, SELECT_GROUPS } from './lookups.ts';
 import {
   type ActorColumns,
   decodeActor,
@@ -317,7 +317,7 @@ export class PostgresStore implements ActorStore {
         where summary = g.summary collate "C" and name > $2 and partition = any($3) order by name limit $4) a
       order by a.name limit $4`;
     const find = async () => {
-      const groups = await session.database.read<Group>(SELECT_GROUPS, [toText(nameOf(type, ''))]);
+      const groups = await session.database.read<GroupColumns>(SELECT_GROUPS, [toText(nameOf(type, ''))]);
       const selected = groups
         .map(decodeGroup)
         .filter(select)

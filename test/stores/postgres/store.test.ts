@@ -302,7 +302,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await committer.connect();
     onTestFinished(() => committer.end());
     await committer.query(`set search_path = ${storeSchema}; select pg_advisory_lock('garbage'::regclass::oid::bigint);
-      insert into summaries select 't/', *, '', '', '', '', false from (values ${rows}) v`);
+      insert into summaries select 't/', *, '', '{}' from (values ${rows}) v`);
     await committer.query(`begin; update summaries set count = 3 where summary = 'c' and shard = 1;
       select pg_advisory_unlock_all()`);
     const left = async () =>
