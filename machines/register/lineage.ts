@@ -1,4 +1,4 @@
-import { type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
+import { join, type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 
 /**
  * For each incarnation of a node that started with data, the position from which it continues: the previous incarnation
@@ -45,6 +45,17 @@ export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineag
     position = parent;
   }
   return true;
+}
+
+/** Adds the position from which each actor continues. The result includes the same events as `vector`. */
+export function addParents(vector: VersionVector, lineage: Lineage): VersionVector {
+  return vector.reduce((all, [actor, count]) => {
+    const name = parseActor(actor);
+    if (name === null) return all;
+    const parent = lineage[name.incarnation];
+    if (parent === undefined || parent[1] >= count) return all;
+    return join(all, [[parent[0] + name.suffix, parent[1]]]);
+  }, vector);
 }
 
 /** Removes the entries of a vector that an entry of a later incarnation includes. */

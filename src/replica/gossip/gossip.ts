@@ -4,6 +4,7 @@ import type { Item } from '../../../machines/conflict-store/items.ts';
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
 import type {
   Content,
+  Findings,
   GossipMessage,
   MessageOf,
   Metadata,
@@ -17,7 +18,7 @@ import { answer, itemBytes, MESSAGE_BYTES, Sync, startComparison } from './anti-
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
 import { buildItemId, type Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
-import { Link } from './link.ts';
+import { chooseEpochAfter, Link } from './link.ts';
 import { NodeClock } from './node-clock.ts';
 import type { PeerProgress } from './readiness.ts';
 import { Tombstones } from './tombstones.ts';
@@ -115,6 +116,8 @@ export class Gossip {
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
   readonly #changed = new Map<string, Item>();
+  /** How many items of peers this node has corrected with `spread`. */
+  #corrections = 0;
   #epoch: number;
   /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
   #isMerging = false;
@@ -265,6 +268,7 @@ export class Gossip {
 
   /** Pushes an item that a merge has changed, as if the change were this node's own. */
   spread(id: string): void {
+    this.#corrections += 1;
     this.#changed.set(id, readItem(id, this.items.text(id) as string));
   }
 
@@ -308,7 +312,7 @@ export class Gossip {
       return;
     }
     const { taken, isNewIncarnation, needsHello, outlivedBy } = peer.link.receive(message, this.#epoch);
-    if (outlivedBy !== null) this.#raiseEpoch(outlivedBy + 1);
+    if (outlivedBy !== null) this.#raiseEpoch(outlivedBy);
     if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
     if (isNewIncarnation) {
       peer.sync = null;
@@ -364,9 +368,9 @@ export class Gossip {
     if (this.metadata.digest === before) this.#greet(peer);
   }
 
-  #raiseEpoch(epoch: number): void {
-    this.#epoch = epoch;
-    this.#host.onEpoch(epoch);
+  #raiseEpoch(above: number): void {
+    this.#epoch = chooseEpochAfter(above, `${this.#host.seed} ${this.#host.epoch}`);
+    this.#host.onEpoch(this.#epoch);
   }
 
   #take(peer: Peer, message: GossipMessage): void {
@@ -379,9 +383,8 @@ export class Gossip {
         this.#merge(message);
         return;
       case 'gossip.compare': {
-        this.#merge(message);
         const { round, step } = message;
-        const found = answer(this.items, message, round);
+        const { found } = this.#compare(message);
         return peer.actor.inbox.next({ type: 'step.asked', round, step, answer: found });
       }
       case 'gossip.differ':
@@ -399,10 +402,18 @@ export class Gossip {
   #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
     peer.view = message.view;
     this.#takeSummary(peer, message);
-    const received = this.#merge(message);
     const { round, step, cut } = message;
-    const found = answer(this.items, message, round);
+    const { found, received } = this.#compare(message);
     peer.actor.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
+  }
+
+  /** Merges the items of one step of a round, and computes the next step. */
+  #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
+    const corrections = this.#corrections;
+    const received = this.#merge(message);
+    const found = answer(this.items, message, message.round);
+    // The push of a correction may be lost, so the sync needs another round.
+    return { found: { ...found, cut: found.cut || this.#corrections > corrections }, received };
   }
 
   #takeSummary(peer: Peer, { round, summary }: MessageOf<'gossip.differ'>): void {

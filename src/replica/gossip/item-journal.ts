@@ -6,8 +6,8 @@ import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts'
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskWrite, Restored } from '../../runtime/ports.ts';
-import { hash } from '../../util/hash.ts';
 import { Items } from './items.ts';
+import { chooseEpochAfter } from './link.ts';
 
 /** The conflict store's metadata that must survive a restart. It is stored alongside the items. */
 export type StoreCounters = {
@@ -31,7 +31,6 @@ export type StoreCounters = {
 
 /** Starts the id of a record of the lineage. The lineage is no counter, because every batch rewrites all counters. */
 const INCARNATION = 'i';
-const MAX_EPOCH_GAP = 2 ** 20;
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
@@ -117,15 +116,16 @@ export function resumeCounting(
   incarnation: number,
 ): StoreCounters {
   const counters = (restored?.counters ?? {}) as Partial<StoreCounters>;
-  // Two starts from copies of one directory need different epochs, even if the wall clock is behind the stored epoch.
-  const gap = 1 + ((hash(0, incarnationId) >>> 0) % MAX_EPOCH_GAP);
   return {
     life: counters.life ?? null,
     floor: counters.floor ?? 0,
     lastTs: counters.lastTs ?? null,
     removedTs: counters.removedTs ?? null,
     // The stored epoch can exceed `incarnation`, because a peer's report may have raised it (link.ts).
-    epoch: Math.max(incarnation, counters.epoch === undefined ? 1 : counters.epoch + gap),
+    epoch: Math.max(
+      incarnation,
+      counters.epoch === undefined ? 1 : chooseEpochAfter(counters.epoch, incarnationId),
+    ),
     cluster: counters.cluster ?? null,
     clock: counters.clock ?? [],
     isFilled: counters.isFilled ?? false,

@@ -1,4 +1,16 @@
 import type { LinkFields } from '../../../machines/gossip/messages.ts';
+import { hash } from '../../util/hash.ts';
+
+const MAX_EPOCH_GAP = 2 ** 20;
+
+/**
+ * Returns an epoch above an earlier one. The gap is random, because two starts can continue from the same epoch: that
+ * of a copied directory, or of a peer that has missed the first start.
+ * @param start a text that differs for each start
+ */
+export function chooseEpochAfter(epoch: number, start: string): number {
+  return epoch + 1 + ((hash(0, start) >>> 0) % MAX_EPOCH_GAP);
+}
 
 /** The decision of `Link.receive` about an incoming message. */
 export type Arrival = {

@@ -3,6 +3,7 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { canonical } from '../../../machines/json.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
+import { addParents, prune } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../host/clock.ts';
@@ -52,6 +53,8 @@ export type ConflictNodeOptions = ConflictSettings & {
 const CLIENT = 'application';
 const DISK_CHECK_MS = 1000;
 const POLL_MS = 20;
+/** A context with more actors names no earlier incarnations, so that it stays within the limits of a request. */
+const MAX_EXPANDED_ACTORS = 32;
 /** How often the log says why the node is not ready. */
 const PROGRESS_MS = 3000;
 
@@ -322,8 +325,15 @@ export class ConflictNode {
     return { name: this.#clusterName, id: this.#replica.metadata.value.id };
   }
 
+  /**
+   * Encodes a vector for a client. The context also names the two previous incarnations of each actor, because the
+   * client may take it to a node that has not heard of the latest restarts.
+   */
   encodeContext(key: string, vector: VersionVector): string {
-    return encodeContext(this.#contextScope, key, vector);
+    if (vector.length > MAX_EXPANDED_ACTORS) return encodeContext(this.#contextScope, key, vector);
+    const { lineage } = this.#replica.metadata.value;
+    const withParents = addParents(prune(vector, lineage), lineage);
+    return encodeContext(this.#contextScope, key, addParents(withParents, lineage));
   }
 
   /**

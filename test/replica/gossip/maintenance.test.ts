@@ -109,6 +109,25 @@ describe('an empty node', () => {
     cluster.awaitReady('n1');
   });
 
+  it('gets a new epoch, even from a peer that has missed the previous replacement', () => {
+    const cluster = new Operated('vv');
+    cluster.cutOff('n3');
+    cluster.restore('n1', null, 60_000);
+    cluster.awaitReady('n1');
+    const epochs = new Set<number>();
+    cluster.onSend = ({ src, dest, text }) => {
+      if (src === 'n2' && dest === 'n1') epochs.add((JSON.parse(text) as { to: number }).to);
+    };
+    cluster.run(500);
+    cluster.cut.clear();
+    cluster.cutOff('n2');
+    cluster.restore('n1', null, 60_000);
+    cluster.awaitReady('n1');
+    cluster.cut.clear();
+    cluster.run(1000);
+    expect(epochs.size).toBe(2);
+  });
+
   it('becomes ready although new writes fill every message of a comparison', () => {
     const cluster = new Operated('lww', 2);
     cluster.networkFaults = { ...cluster.networkFaults, delayMs: [20, 20] };
@@ -164,6 +183,23 @@ describe('a node that starts from an old copy of its directory', () => {
       expect(cluster.values('new')).toEqual(everywhere('alone'));
       expect(cluster.allTombstones).toEqual([]);
       expect(cluster.notices.join()).toContain('n1 had values that were deleted earlier');
+    });
+
+    it('is ready only when it has dropped the deleted keys, even if pushes are lost', () => {
+      const cluster = new Operated(mode, 2);
+      cluster.change('n1', 'k', 'old');
+      const snapshot = cluster.snapshot('n1');
+      cluster.change('n1', 'k');
+      cluster.run(5000);
+      const deliver = cluster.deliver.bind(cluster);
+      cluster.deliver = (sent) => {
+        if (!sent.text.includes('gossip.push')) deliver(sent);
+      };
+      cluster.restore('n1', snapshot);
+      cluster.awaitReady('n1');
+      cluster.restore('n2', null);
+      cluster.run(2000);
+      expect(cluster.values('k')).toEqual([[], []]);
     });
 
     it('brings back a write that only the copy has', () => {

@@ -300,6 +300,22 @@ describe('maintenance', () => {
     expect(await readValues(restored, 'k')).toEqual(['b', 'c']);
   });
 
+  it('applies a context at a node that has missed the restarts of its issuer', async () => {
+    const [n1, n2] = await startPair();
+    await ask(n1, 'PUT /kv/k', 'old');
+    await ask(n1, 'PUT /kv/k', 'sibling');
+    await expect.poll(() => readValues(n2, 'k'), PATIENT).toEqual(['old', 'sibling']);
+    let seen = await ask(n1, 'GET /kv/k');
+    await Promise.all([n1.stop(), n2.stop()]);
+    for (const { options } of [n1, n1, n2]) {
+      const alone = await startConflictNode(options);
+      await ask(alone, 'PUT /kv/k', 'new', withContext(seen));
+      seen = await ask(alone, 'GET /kv/k');
+      expect(seen.body.values).toEqual(['new']);
+      await alone.stop();
+    }
+  });
+
   it('adds a node and removes one', async () => {
     const log = captureLog();
     const print = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
