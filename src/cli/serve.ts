@@ -38,6 +38,10 @@ const SERVE = command(
   .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
   .option('--http <address>', 'the address for applications and operators', DEFAULTS.http)
   .option(
+    '--etcd <address>',
+    "also serve the keys by etcd's v3 protocol there, such as 127.0.0.1:2379 (docs/etcd.md)",
+  )
+  .option(
     '--listen <address>',
     'the address for other nodes (default: the one in --cluster, or the port after that of --http)',
   )
@@ -90,6 +94,10 @@ const SERVE = command(
   .option('--tls-cert <file>', 'the certificate of this node')
   .option('--tls-key <file>', 'its key')
   .option('--tls-ca <file>', 'the CA that has signed the certificates of all nodes')
+  .option(
+    '--etcd-client-ca <file>',
+    'clients of --etcd need a certificate of this CA, and may then read and write all keys (default: --tls-ca)',
+  )
   .option(
     '--token-file <file>',
     'tokens for clients, one a line, each followed by read, write or admin. Without TLS, other nodes must have one of the admin tokens, too',

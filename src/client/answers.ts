@@ -55,11 +55,6 @@ export type Failure = {
 /** Statuses that depend on the node or on the moment: another attempt may succeed. */
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
-/** Whether another attempt may succeed after this status. Undefined stands for no answer. */
-export function isTransientStatus(status: number | undefined): boolean {
-  return status === undefined || TRANSIENT_STATUSES.has(status);
-}
-
 /**
  * Interprets a complete answer.
  * @param seen the highest index that the session had seen when the request was sent

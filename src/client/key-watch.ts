@@ -11,7 +11,6 @@ import {
   timer,
 } from 'rxjs';
 import { abortable } from './abort.ts';
-import { isTransientStatus } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type Entry, entriesOf, getEntry, pathOf, type Target, textOf } from './reads.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
@@ -150,6 +149,7 @@ export class KeyWatch<T> {
   }
 }
 
+/** Only a refusal ends a watch that has begun. A new one would not know which keys the subscriber has. */
 function canListAgain(error: unknown): boolean {
-  return error instanceof RequestFailed && (error.status === 410 || isTransientStatus(error.status));
+  return error instanceof RequestFailed && ![400, 401, 403].includes(error.status ?? 0);
 }

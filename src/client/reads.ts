@@ -163,7 +163,7 @@ export function textOf(query: Query): string {
 }
 
 /** In a key that is not UTF-8, the lone surrogates U+DC80 to U+DCFF stand for the bytes 0x80 to 0xFF. */
-function encodeParameter(text: string): string {
+export function encodeParameter(text: string): string {
   return text.replace(/([\udc80-\udcff])|[^\udc80-\udcff]+/gu, (part, byte) =>
     byte === undefined ? encodeURIComponent(part) : `%${part.charCodeAt(0).toString(16).slice(2)}`,
   );

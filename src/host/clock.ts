@@ -152,3 +152,11 @@ export function yieldToEventLoop(): Promise<void> {
     setImmediate(resolve);
   });
 }
+
+const POLL_MS = 10;
+
+/** Polls until `holds` returns true, or `timeoutMs` has passed. */
+export async function pollUntil(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
+  const endMs = monotonicMs() + timeoutMs;
+  while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);
+}

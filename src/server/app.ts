@@ -9,7 +9,7 @@ import Fastify, {
 import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { HttpError, malformed, unavailable } from '../actors/model/errors.ts';
-import { monotonicMs, NamedTimers, pause } from '../host/clock.ts';
+import { NamedTimers, pollUntil } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { RICH_JSON } from '../protocol/rich-json.ts';
 import type { Timers } from '../runtime/ports.ts';
@@ -23,6 +23,7 @@ import {
 import { bindHook, type Hook } from './http/authorization.ts';
 import { callExecutor } from './http/executor-calls.ts';
 import { wantsEvents } from './http/headers.ts';
+import { LIMITS, type Limits } from './http/limits.ts';
 import { OpenResponses } from './http/open-responses.ts';
 import { RequestLog } from './http/request-log.ts';
 import { addResource, type Backend, type OpenBackend, type RouteContext } from './http/route-context.ts';
@@ -50,48 +51,6 @@ export type HttpOptions = {
   /** The application's `authorize` hook. */
   readonly hook?: Hook | null;
   readonly limits?: Partial<Limits>;
-};
-
-export type Limits = {
-  /** The maximum size of a request body. Larger requests get 413. */
-  readonly bodyBytes: number;
-  /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
-  readonly openRequests: number;
-  /**
-   * The maximum total size of the responses that are buffered for slow clients. When it is exceeded, the connection
-   * with the oldest buffered response is closed.
-   */
-  readonly unreadBytes: number;
-  /** The maximum number of requests per second from one IP address. Further requests get 429. */
-  readonly requestsPerSecond: number;
-  readonly connections: number;
-  /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
-  readonly headersMs: number;
-  readonly requestMs: number;
-  /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
-  readonly historyBytes: number;
-  readonly keepAliveMs: number;
-  /** Requests that take longer than this are logged. */
-  readonly slowMs: number;
-  /**
-   * How long the node keeps serving open connections at shutdown, at most. This gives clients time to receive a
-   * `Connection: close` header and switch to another node.
-   */
-  readonly drainMs: number;
-};
-
-const LIMITS: Limits = {
-  bodyBytes: 1024 * 1024,
-  openRequests: 10_000,
-  unreadBytes: 128 * 1024 * 1024,
-  requestsPerSecond: Number.POSITIVE_INFINITY,
-  connections: 10_000,
-  headersMs: 10_000,
-  requestMs: 30_000,
-  historyBytes: 4 * 1024 * 1024,
-  keepAliveMs: 15_000,
-  slowMs: 1_000,
-  drainMs: 1_000,
 };
 
 export type HttpServer = {
@@ -292,7 +251,6 @@ function handOver(server: Server | null, request: IncomingMessage, response: Ser
   response.writeHead(status, { ...headers, 'content-type': 'application/json' }).end(JSON.stringify(body));
 }
 
-const POLL_MS = 10;
 const ARRIVAL_MS = 100;
 
 const HEADERS = {
@@ -371,10 +329,4 @@ const REFUSALS: { readonly [code: string]: readonly [status: string, text: strin
 
 function countConnections({ server }: FastifyInstance): Promise<number> {
   return new Promise((resolve) => server.getConnections((_, count) => resolve(count)));
-}
-
-/** Polls until `holds` returns true, or `timeoutMs` has passed. */
-async function pollUntil(holds: () => boolean | Promise<boolean>, timeoutMs: number): Promise<void> {
-  const endMs = monotonicMs() + timeoutMs;
-  while (!(await holds()) && monotonicMs() < endMs) await pause(POLL_MS);
 }

@@ -14,7 +14,7 @@ import { readClientTokens } from '../host/token.ts';
 import type { Machines } from '../protocol/machine-types.ts';
 import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
-import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
+import { formatHostAndPort, type HostAndPort, readHostAndPort, type Tls } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import type { Authorize } from './http/authorization.ts';
 
@@ -75,6 +75,13 @@ export type NodeOptions = {
   readonly actors?: Machines | ModulePath | readonly ModulePath[] | undefined;
   /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */
   readonly http?: string | undefined;
+  /** Also serves the keys by etcd's v3 protocol at this address, such as `127.0.0.1:2379`. See docs/etcd.md. */
+  readonly etcd?: string | undefined;
+  /**
+   * The path of a PEM file. Clients of `etcd` need a certificate of this CA, and may then read and write all keys. It
+   * needs `tls`. Default: `tls.ca`, unless there is a `tokenFile`.
+   */
+  readonly etcdClientCa?: string | undefined;
   /**
    * The listen address for connections from other nodes. Default: this node's address in `cluster`, or else the `http`
    * address with the next higher port.
@@ -224,6 +231,8 @@ const FIELDS = {
     ),
   ),
   http: v.optional(address, DEFAULTS.http),
+  etcd: v.optional(address),
+  etcdClientCa: v.optional(file),
   listen: v.optional(address),
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
   tls: v.optional(v.object({ cert: pemFile, key: pemFile, ca: pemFile }, 'the files cert, key and ca')),
@@ -278,16 +287,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       `it must be below ${formatOption('electionTimeoutMs')}, which is ${electionTimeoutMs}`,
     );
   }
-  const read = <T>(field: Parameters<FormatOption>[0], path: string, how: (path: string) => T): T => {
-    try {
-      return how(path);
-    } catch (error) {
-      throw new UsageError(
-        `${formatOption(field)} ${path}: ${(error as Error).message}`,
-        'name a file as in docs/deploy.md',
-      );
-    }
-  };
+  const read = createFileReader(formatOption);
   const postgres = checkPostgres(given, formatOption);
   const members = checkMembers(given, formatOption);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
@@ -297,7 +297,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? given.cluster?.[id] ?? usual;
   const isOpen = checkExposure(given, listen, formatOption);
-  const pem = (part: 'cert' | 'key' | 'ca') => read(`tls.${part}`, given.tls?.[part] ?? '', readText);
+  const pem = (part: 'cert' | 'key' | 'ca') =>
+    read(`tls.${part}`, given.tls?.[part] ?? '', part === 'ca' ? readCertificates : readText);
   const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };
   const tokens = given.tokenFile === undefined ? null : read('tokenFile', given.tokenFile, readClientTokens);
   // Without TLS, peers authenticate with the admin tokens. With TLS, they use their certificates.
@@ -326,6 +327,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     stopTimeoutMs: given.stopTimeoutMs,
     maxPromises: given.maxPromises,
     http,
+    /** The address and the certificates of the etcd port; null without one. */
+    etcd: checkEtcd(given, tls, formatOption),
     listen,
     /** Whether the node may fall back to any free port if the `listen` port is in use. */
     isAnyPort: listen === usual && isLoopback(given.http),
@@ -351,6 +354,56 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       heartbeatMs,
     },
   };
+}
+
+/** Returns a function that reads the file of an option, and turns a failure into a `UsageError`. */
+function createFileReader(formatOption: FormatOption) {
+  return <T>(field: Parameters<FormatOption>[0], path: string, how: (path: string) => T): T => {
+    try {
+      return how(path);
+    } catch (error) {
+      throw new UsageError(
+        `${formatOption(field)} ${path}: ${(error as Error).message}`,
+        'name a file as in docs/deploy.md',
+      );
+    }
+  };
+}
+
+/**
+ * Returns the settings of the etcd port, or null without one.
+ * @throws UsageError if the store is not Raft, or the port would be less protected than the HTTP port
+ */
+function checkEtcd(given: Fields, tls: Tls | null, formatOption: FormatOption) {
+  const { etcd, etcdClientCa } = given;
+  const [port, clientCa] = [formatOption('etcd'), formatOption('etcdClientCa')];
+  if (etcdClientCa !== undefined && (etcd === undefined || tls === null))
+    throw new UsageError(
+      `${clientCa} needs ${port} and ${formatOption('tls.cert')}`,
+      'add them, or leave it out',
+    );
+  if (etcd === undefined) return null;
+  const other = (['store', 'workload'] as const).find((field) => given[field] !== undefined);
+  if (other !== undefined)
+    throw new UsageError(
+      `${port} and ${formatOption(other)} exclude each other`,
+      "leave one out: only the Raft store serves etcd's protocol",
+    );
+  if (given.tokenFile !== undefined && etcdClientCa === undefined) {
+    throw new UsageError(
+      `${port} would bypass ${formatOption('tokenFile')}, because etcd's clients send no such token`,
+      `admit them by their certificates, with TLS and ${clientCa} (docs/etcd.md)`,
+    );
+  }
+  const ca = etcdClientCa && createFileReader(formatOption)('etcdClientCa', etcdClientCa, readCertificates);
+  return { ...(readHostAndPort(etcd) as HostAndPort), tls: tls && { ...tls, ca: ca ?? tls.ca } };
+}
+
+/** With an empty CA file, Node.js would trust all public CAs. */
+function readCertificates(path: string): string {
+  const text = readText(path);
+  if (!text.includes('CERTIFICATE-----')) throw new Error('it contains no certificate in PEM format');
+  return text;
 }
 
 /** Normalizes the access options for `openHttp`. */
@@ -461,12 +514,17 @@ function checkPostgres(given: Fields, formatOption: FormatOption) {
  * Checks that the node uses TLS if it listens on a non-loopback address, unless `insecure` is set.
  * @returns whether other hosts can reach this node
  */
-function checkExposure({ http, tls, insecure }: Fields, listen: string, formatOption: FormatOption): boolean {
+function checkExposure(
+  { http, etcd = http, tls, insecure }: Fields,
+  listen: string,
+  formatOption: FormatOption,
+): boolean {
   const orInsecure = `${formatOption('insecure')} in a network that you trust`;
-  const open = !isLoopback(http) ? 'http' : !isLoopback(listen) ? 'listen' : null;
+  const addresses = { http, listen, etcd };
+  const open = (['http', 'listen', 'etcd'] as const).find((field) => !isLoopback(addresses[field])) ?? null;
   if (open === null || tls !== undefined || insecure) return open !== null;
   throw new UsageError(
-    `${formatOption(open)} ${readHostAndPort({ http, listen }[open])?.host} is open to other machines, and there is no TLS`,
+    `${formatOption(open)} ${readHostAndPort(addresses[open])?.host} is open to other machines, and there is no TLS`,
     `add ${formatOption('tls.cert')}, ${formatOption('tls.key')} and ${formatOption('tls.ca')} (docs/deploy.md), or ${orInsecure}`,
   );
 }

@@ -19,6 +19,7 @@ import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { UsageError } from '../util/usage.ts';
 import { conflictBackend } from './conflict-backend.ts';
+import type { EtcdServer } from './etcd/index.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
 import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
@@ -52,7 +53,15 @@ export async function serve(options: ServeOptions, code: UserCode, log: Logger):
 
 async function serveStore(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
   const { postgres, conflict } = options;
+  if (options.etcd !== null && (options.access.authorize ?? code.hook) !== null) {
+    throw new UsageError(
+      `${options.formatOption('etcd')} would bypass the authorize hook, which checks only HTTP requests`,
+      'leave one out, or serve the clients of etcd from a cluster of their own',
+    );
+  }
   if (conflict !== null) return serveConflictStore(options, conflict, code, log);
+  // Loading gRPC blocks the thread. A node that is already running would miss heartbeats.
+  if (options.etcd !== null) await import('./etcd/index.ts');
   if (postgres === null) return serveRaft(options, code, log);
   const { serveOnPostgres } = await import('./postgres-backend.ts');
   return serveOnPostgres({ ...options, postgres }, code, log);
@@ -133,7 +142,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await stop();
     return null;
   }
-  const httpServer = await openInterface(options, raftBackend(running), code, log).catch(async (error) => {
+  const httpServer = await openRaftPorts(options, running, code, log).catch(async (error) => {
     await stop();
     throw error;
   });
@@ -153,6 +162,36 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       await stop();
     },
   };
+}
+
+/** Opens the HTTP port, and the etcd port if the options name one. `close` closes both. */
+async function openRaftPorts(options: ServeOptions, node: NetworkNode, code: UserCode, log: Logger) {
+  const etcd = await openEtcdPort(options, node, log);
+  const http = await openInterface(options, raftBackend(node), code, log).catch(async (error) => {
+    await etcd?.close();
+    throw error;
+  });
+  return { ...http, close: () => Promise.all([http.close(), etcd?.close()]) };
+}
+
+async function openEtcdPort(
+  { etcd, rateLimit, formatOption }: ServeOptions,
+  node: NetworkNode,
+  log: Logger,
+): Promise<EtcdServer | null> {
+  if (etcd === null) return null;
+  const { openEtcd } = await import('./etcd/index.ts');
+  const server = await openEtcd(node, { ...etcd, log, limits: { requestsPerSecond: rateLimit } }).catch(
+    (error: Error) => {
+      throw new UsageError(
+        `${formatOption('etcd')} ${formatHostAndPort(etcd)}: ${error.message}`,
+        'choose another address',
+      );
+    },
+  );
+  node.announceEtcd(server.url);
+  log.info(`serving etcd's protocol at ${server.url}`);
+  return server;
 }
 
 /** Asks the cluster to add this node. The node serves HTTP meanwhile. */

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { isInstalled } from '../support/programs.ts';
 import { freePorts } from '../support/served-cluster.ts';
 
 /** Runs the commands of the README in their order, in a copy of the repository. */
@@ -37,6 +38,7 @@ const VERDICTS = {
   'lab skew-loss': "Bob's later write is lost",
   'vitest run': '0 failed',
   'check raft': 'all properties hold',
+  'etcdctl lock': 'one at a time',
   '/kv/greeting': '"index"',
   '/actors/order': '"charging"',
 };
@@ -44,11 +46,13 @@ const VERDICTS = {
 describe('the commands of the README', () => {
   let clone = '';
   let address = '';
+  let etcdAddress = '';
   const servers: ChildProcess[] = [];
 
   beforeAll(async () => {
     clone = mkdtempSync(join(tmpdir(), 'readme-'));
     address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    etcdAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
     symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'));
     // The bundle is copied last, so it is newer than its sources and is not built again.
     for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
@@ -75,6 +79,8 @@ describe('the commands of the README', () => {
       .replace(/ +#.*/, '')
       .replace('npm ci && ', '')
       .replace('127.0.0.1:7070', address)
+      .replace('127.0.0.1:2379', etcdAddress)
+      .replace(/^etcdctl/, `etcdctl --endpoints ${etcdAddress} --command-timeout 60s`)
       .replace('actorum serve', `actorum serve --http ${address}`);
     if (SOAK) return command;
     return command
@@ -104,10 +110,14 @@ describe('the commands of the README', () => {
 
   /** `npm start` runs lin-kv with more faults, and the gate itself runs the tests of the models. */
   const isRepetition = (line: string) => !SOAK && /-w lin-kv|vitest run/.test(line);
+  const lacksProgram = (line: string) => line.startsWith('etcdctl') && !isInstalled('etcdctl');
 
-  it.each(COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND) && !isRepetition(line)))(
+  it.each(
+    COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND) && !isRepetition(line) && !lacksProgram(line)),
+  )(
     '%s',
     async (line) => {
+      if (line.includes('actorum serve')) await killServers();
       const { code, output } = await runLine(line);
       expect(code, output).toBe(0);
       for (const [part, verdict] of Object.entries(VERDICTS)) {
@@ -119,7 +129,7 @@ describe('the commands of the README', () => {
 
   it('leave a key and a paid order that survive kill -9', async () => {
     await killServers();
-    await runLine(COMMANDS.find((line) => line.includes('actorum serve')) as string);
+    await runLine(COMMANDS.find((line) => line.includes('serve --actors')) as string);
     const read = async (path: string) => (await fetch(`http://${address}${path}`)).json();
     await expect.poll(() => read('/kv/greeting'), { timeout: 60_000 }).toBe('hello');
     await expect.poll(() => read('/actors/order/o-17'), { timeout: 60_000 }).toMatchObject({ value: 'paid' });

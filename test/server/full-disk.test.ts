@@ -8,6 +8,7 @@ import { adminCommand } from '../../src/cli/admin.ts';
 import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
+import { freePorts } from '../support/served-cluster.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { readText, sendPlainly } from './plain-request.ts';
 
@@ -58,7 +59,8 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
   const root = mountSmallDisk(cluster, 'n2') ?? skip('this user may not mount a file system');
   const patient = ['--election-timeout-ms', '1500'];
-  await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, ...patient)));
+  const etcd = `127.0.0.1:${await freePorts(1)}`;
+  await Promise.all([cluster.run('n1', ...patient, '--etcd', etcd), cluster.run('n2', ...patient)]);
   await Promise.all(['n1', 'n2'].map((id) => cluster.ready(id)));
   const [large, small] = [cluster.url('n1'), cluster.url('n2')];
   const { written, refusal } = await fill(large);
@@ -76,6 +78,15 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   await expect
     .poll(() => fillAndRead(large, '/status').then(() => written.length), PATIENCE)
     .toBeGreaterThan(25);
+  const fillAndPost = async (path: string, request: object) => {
+    await fillAndRead(large, '/status');
+    return (await ask(`http://${etcd}`, 'POST', path, JSON.stringify(request))).text;
+  };
+  const success = [{ request_put: { key: btoa('more') } }];
+  await expect
+    .poll(() => fillAndPost('/v3/kv/txn', { success }), PATIENCE)
+    .toContain('database space exceeded');
+  await expect.poll(() => fillAndPost('/v3/maintenance/alarm', {}), PATIENCE).toContain('NOSPACE');
 
   // Another program takes the rest while the node is down.
   await cluster.stop('n2');

@@ -50,6 +50,7 @@ function describeSkips(skipped: number): string {
     Chromium: findBrowser() !== null,
     PostgreSQL: hasPostgres,
     PgBouncer: hasPgBouncer,
+    etcd: isInstalled('etcd') && isInstalled('etcdctl'),
     openssl: isInstalled('openssl'),
     promtool: isInstalled('promtool'),
     Python: isInstalled('python3'),

@@ -28,6 +28,8 @@ export type MemberHealth = {
   /** The member's catch-up progress, or null if it is not lagging. */
   readonly catchUp: CatchUp | null;
   readonly disk: DiskUse | null;
+  /** Where it serves etcd's protocol, as of its latest report; left out if it does not. */
+  readonly etcdUrl?: string | undefined;
 };
 
 /** The response of `GET /status`: the cluster's health as one node sees it. It is available even without a leader. */
@@ -44,6 +46,7 @@ const count = v.pipe(v.number(), v.finite());
 /** The health report that each member sends to the others. `followers` is empty except in the leader's report. */
 const REPORT = v.object({
   version: v.string(),
+  etcdUrl: v.optional(v.string()),
   appliedIndex: count,
   hasLog: v.boolean(),
   isRecovering: v.boolean(),
@@ -106,6 +109,7 @@ export class HealthMonitor {
   /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
   readonly #logged = new Map<string, { readonly atMs: number; readonly isTooSlow: boolean }>();
   readonly #version = packageVersion();
+  #etcdUrl: string | undefined;
   #followers: Report['followers'] = [];
 
   constructor(host: HealthHost) {
@@ -119,8 +123,13 @@ export class HealthMonitor {
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
     this.#followers = this.#meter.measure(context, reachable, (to) => replica.sentTo(to), monotonicMs());
     this.#host.disk?.tick();
-    this.#sendReport();
+    this.sendReport();
     this.#logCatchUps();
+  }
+
+  announceEtcd(url: string): void {
+    this.#etcdUrl = url;
+    this.sendReport();
   }
 
   /** Counts the size of applied log entries. If they have filled the disk, the other members are told at once. */
@@ -129,7 +138,7 @@ export class HealthMonitor {
     const { disk } = this.#host;
     const wasFull = disk?.use.isFull;
     disk?.countWritten(bytes);
-    if (disk?.use.isFull !== wasFull) this.#sendReport();
+    if (disk?.use.isFull !== wasFull) this.sendReport();
   }
 
   /** Returns the reachable member with the least free disk space, or null if no member has a data directory. */
@@ -194,6 +203,7 @@ export class HealthMonitor {
         lagEntries: id === leader ? 0 : (follower?.lagEntries ?? null),
         catchUp: follower?.catchUp ?? null,
         disk: report?.disk ?? null,
+        etcdUrl: (report ?? this.#reports.get(id)?.report)?.etcdUrl,
       };
     });
   }
@@ -219,6 +229,7 @@ export class HealthMonitor {
     const { raft, state } = this.#host.replica;
     return {
       version: this.#version,
+      etcdUrl: this.#etcdUrl,
       appliedIndex: state.appliedIndex,
       hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
@@ -227,7 +238,8 @@ export class HealthMonitor {
     };
   }
 
-  #sendReport(): void {
+  /** Reports to the connected members now. After an election, clients of a new cluster soon ask for its members. */
+  sendReport(): void {
     const { transport, replica } = this.#host;
     const { peers } = replica.raft.snapshot.context;
     const text = JSON.stringify({ report: this.#ownReport() });

@@ -143,6 +143,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
+    listen(streams.leaderChanges, () => this.#health.sendReport());
     this.start();
     this.#watchHealth();
   }
@@ -166,6 +167,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   #dropHistory(): Promise<Answer> {
     return this.request({ type: 'compact', revision: 'all' }, 0);
+  }
+
+  /** Tells the other members where this node serves etcd's protocol, for their lists of members. */
+  announceEtcd(url: string): void {
+    this.#health.announceEtcd(url);
   }
 
   health(): ClusterHealth {

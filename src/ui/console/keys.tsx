@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
+import { encodeParameter } from '../../client/reads.ts';
 import { counted, truncated } from '../../util/format.ts';
 import { tint } from '../inspect/page/labels.ts';
 import type { Health, Page } from './answers.ts';
@@ -19,7 +20,7 @@ type Item = { readonly key: string; readonly value?: Json; readonly values?: rea
 export function KeysScreen({ health: { node, mode } }: { readonly health: Health }) {
   const [prefix, setPrefix] = useState('');
   const [afters, setAfters] = useState<readonly string[]>([]);
-  const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encoded(afters.at(-1) ?? '')}`;
+  const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
   const { value: page, error } = useAnswer<Page<Item, string>>(path, POLL_MS);
   const search = (
     <form
@@ -70,7 +71,11 @@ function Row({ item: { key, value = null, values = [value] } }: { readonly item:
   return (
     <tr>
       <td>
-        <a href={keyLink(key)}>{key}</a>
+        {/\p{Surrogate}/u.test(key) ? (
+          <span title="This key is not UTF-8">{encodeParameter(key)}</span>
+        ) : (
+          <a href={keyLink(key)}>{key}</a>
+        )}
       </td>
       <td>
         {values.length > 1 ? (

@@ -60,6 +60,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'get the time from a port (src/runtime/ports.ts), so that a simulation can replay it',
     except: {
       'src/host/': 'it uses the operating system',
+      'src/server/etcd/': 'it sets the idle timeouts of sockets',
       'src/server/routes/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/server/http/web-fetch.ts': 'it stands in for that socket',
       'src/testing/test-node/test-node.ts': 'it takes a date as an option',

@@ -25,7 +25,7 @@ const LAYERS = [
 const ACTORS = ['model', 'step', 'executor', 'owner'];
 
 /** The folders of src/server/, in the same kind of order. */
-const SERVER = ['http', 'routes', 'executor'];
+const SERVER = ['http', 'routes', 'etcd', 'executor'];
 
 /** The folders of src/testing/, in the same kind of order. */
 const TESTING = [
@@ -135,6 +135,12 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment: 'load src/testing/ with import(), and only for the option that needs it',
     from: { path: LOADERS },
     to: { path: '^src/testing/', dependencyTypesNot: ['dynamic-import'] },
+  },
+  {
+    name: 'etcd-on-demand',
+    comment: 'load src/server/etcd/ with import(), so that only nodes with --etcd load gRPC',
+    from: { pathNot: '^src/server/etcd/' },
+    to: { path: '^src/server/etcd/', dependencyTypesNot: ['dynamic-import', 'type-only'] },
   },
   {
     name: 'no-cycles',

@@ -1,0 +1,183 @@
+import type { Socket } from 'node:net';
+import type { DescMessage, Message, MessageInitShape } from '@bufbuild/protobuf';
+import { status } from '@grpc/grpc-js';
+import { bufferCount, filter, interval, map, takeUntil } from 'rxjs';
+import { HttpError } from '../../actors/model/errors.ts';
+import type { Logger } from '../../host/log.ts';
+import { createRateLimit } from '../http/access.ts';
+import type { Limits } from '../http/limits.ts';
+import { etcdError, RpcError } from './errors.ts';
+import type { Member } from './member.ts';
+import type { StreamingMethod, UnaryMethod } from './methods.ts';
+import { type Output, ResponseStream } from './stream.ts';
+
+/** A stream that requires a leader ends when the node has known none for this many seconds. */
+const LEADERLESS_SECONDS = 4;
+/** Room for the keys and fields beside a value of the largest size. */
+const ENVELOPE_BYTES = 16 * 1024;
+
+export type Response = MessageInitShape<DescMessage>;
+
+/** The client's end of one call. */
+export type Caller = {
+  /** It has sent the metadata `hasleader: true`. */
+  readonly requiresLeader: boolean;
+  socket(): Socket | undefined;
+  /** Calls back when the response was sent, or the client has gone. */
+  onClose(listener: () => void): void;
+};
+
+/** Runs the calls of both protocols, within the limits that the HTTP interface has. */
+export class Calls {
+  /** The size of the largest request, as protobuf. */
+  readonly requestBytes: number;
+  readonly #member: Member;
+  readonly #limits: Limits;
+  readonly #log: Logger;
+  readonly #isWithinRate: (address: string) => boolean;
+  readonly #streams = new Set<ResponseStream<Response>>();
+  /** The bytes that each caller has yet to read. The one that has waited longest comes first. */
+  readonly #unread = new Map<Caller, number>();
+  #unreadBytes = 0;
+  #open = 0;
+  #isClosing = false;
+
+  constructor(member: Member, limits: Limits, log: Logger) {
+    this.requestBytes = limits.bodyBytes + ENVELOPE_BYTES;
+    this.#member = member;
+    this.#limits = limits;
+    this.#log = log;
+    this.#isWithinRate = createRateLimit(limits.requestsPerSecond);
+  }
+
+  /** The number of calls in flight, not counting streams. */
+  get open(): number {
+    return this.#open;
+  }
+
+  /** Serves a call with one request. `decode` runs only if the call is admitted. */
+  async serve(
+    method: UnaryMethod,
+    caller: Caller,
+    decode: () => Message,
+    encode: (response: Response) => Buffer,
+  ): Promise<Buffer | RpcError> {
+    let isClosed = false;
+    caller.onClose(() => {
+      isClosed = true;
+      this.#release(caller);
+    });
+    this.#open += 1;
+    try {
+      this.#admit(caller, this.#open);
+      const bytes = encode(await method.serve(this.#member, decode()));
+      if (!isClosed) this.#hold(caller, bytes.length);
+      return bytes;
+    } catch (error) {
+      return this.#convert(error);
+    } finally {
+      this.#open -= 1;
+    }
+  }
+
+  /** Serves a streaming call until one side ends it. */
+  async stream(
+    method: StreamingMethod,
+    caller: Caller,
+    requests: AsyncIterable<Message>,
+    output: Output<Response>,
+  ): Promise<void> {
+    const responses = new ResponseStream<Response>({
+      ...output,
+      write: (bytes, done) => {
+        this.#hold(caller, bytes.length);
+        output.write(bytes, () => {
+          this.#release(caller, bytes.length);
+          done();
+        });
+      },
+    });
+    this.#streams.add(responses);
+    caller.onClose(() => {
+      responses.end(null);
+      this.#streams.delete(responses);
+      this.#release(caller);
+    });
+    try {
+      this.#admit(caller, this.#streams.size);
+      if (caller.requiresLeader) this.#requireLeader(responses);
+      await method.serve(this.#member, this.#pace(caller, requests, responses), responses);
+      responses.end(null);
+    } catch (error) {
+      if (!responses.hasEnded) responses.end(this.#convert(error));
+    }
+  }
+
+  /** Ends all streams, and refuses new ones. Clients then resume on another member. */
+  endStreams(): void {
+    this.#isClosing = true;
+    for (const stream of this.#streams) stream.end(etcdError('stopped'));
+  }
+
+  #admit(caller: Caller, count: number): void {
+    if (count > this.#limits.openRequests) throw etcdError('tooManyRequests');
+    this.#checkRate(caller);
+    if (caller.requiresLeader && !this.#hasLeader) throw etcdError('noLeader');
+  }
+
+  #checkRate(caller: Caller): void {
+    if (this.#limits.requestsPerSecond === Number.POSITIVE_INFINITY) return;
+    if (!this.#isWithinRate(caller.socket()?.remoteAddress ?? '')) throw etcdError('tooManyRequests');
+  }
+
+  get #hasLeader(): boolean {
+    return this.#member.node.status().leader !== null;
+  }
+
+  #requireLeader(responses: ResponseStream<Response>): void {
+    const losses = interval(1000).pipe(
+      map(() => this.#hasLeader),
+      bufferCount(LEADERLESS_SECONDS, 1),
+      filter((samples) => !samples.includes(true)),
+      takeUntil(responses.ended),
+    );
+    losses.subscribe(() => responses.end(etcdError('noLeader')));
+  }
+
+  /** Takes a stream's next request only when the client has read the earlier responses. */
+  async *#pace(caller: Caller, requests: AsyncIterable<Message>, responses: ResponseStream<Response>) {
+    if (this.#isClosing) throw etcdError('stopped');
+    for await (const request of requests) {
+      await responses.ready();
+      if (responses.hasEnded) return;
+      this.#checkRate(caller);
+      yield request;
+    }
+  }
+
+  /** Counts bytes as unread. Makes room for them by closing the connections that have not read for the longest time. */
+  #hold(caller: Caller, bytes: number): void {
+    for (const slowest of this.#unread.keys()) {
+      if (this.#unreadBytes + bytes <= this.#limits.unreadBytes) break;
+      this.#release(slowest);
+      slowest.socket()?.destroy();
+    }
+    this.#unread.set(caller, (this.#unread.get(caller) ?? 0) + bytes);
+    this.#unreadBytes += bytes;
+  }
+
+  #release(caller: Caller, bytes = Number.POSITIVE_INFINITY): void {
+    const held = this.#unread.get(caller) ?? 0;
+    this.#unreadBytes -= Math.min(held, bytes);
+    this.#unread.delete(caller);
+    if (held > bytes) this.#unread.set(caller, held - bytes);
+  }
+
+  #convert(error: unknown): RpcError {
+    if (error instanceof RpcError) return error;
+    if (error instanceof HttpError)
+      return this.#hasLeader ? new RpcError(status.UNAVAILABLE, error.message) : etcdError('noLeader');
+    this.#log.error(`a call on the etcd port has failed: ${(error as Error).stack}`);
+    return new RpcError(status.INTERNAL, 'an internal error; the log of the node has the details');
+  }
+}

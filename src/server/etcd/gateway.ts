@@ -1,0 +1,171 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { create, type DescMethod, fromJsonString, type Message, toBinary, toJson } from '@bufbuild/protobuf';
+import { status } from '@grpc/grpc-js';
+import type { Limits } from '../http/limits.ts';
+import { OpenResponses } from '../http/open-responses.ts';
+import type { Caller, Calls, Response } from './calls.ts';
+import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
+import { METHODS, VERSION } from './methods.ts';
+
+/** etcd's JSON gateway: each call is a POST, and a stream is one JSON object after another. */
+
+const JSON_TYPE = { 'content-type': 'application/json' };
+/** etcd also serves leases below `kv/`. */
+const PATH = /^\/v3(?:beta|alpha)?\/(?:kv\/(?=lease\/))?([^?]*)/;
+const HTTP_STATUS: { readonly [code: number]: number } = {
+  [status.INVALID_ARGUMENT]: 400,
+  [status.FAILED_PRECONDITION]: 400,
+  [status.OUT_OF_RANGE]: 400,
+  [status.PERMISSION_DENIED]: 403,
+  [status.NOT_FOUND]: 404,
+  [status.RESOURCE_EXHAUSTED]: 429,
+  [status.UNIMPLEMENTED]: 501,
+  [status.UNAVAILABLE]: 503,
+};
+
+/** Creates an HTTP server that listens nowhere, and gets its connections as `connection` events. */
+export function createGateway(calls: Calls, limits: Limits): Server {
+  const options = {
+    headersTimeout: limits.headersMs,
+    requestTimeout: 0,
+    keepAliveTimeout: 0,
+    connectionsCheckingInterval: 1000,
+  };
+  const server = createServer(options, (request, response) => {
+    route(calls, limits, request, response).catch((error) =>
+      error instanceof RpcError ? sendError(response, error) : response.destroy(),
+    );
+  });
+  // It limits pipelining, and closes the responses that are queued on a lost connection.
+  new OpenResponses(server, limits.unreadBytes);
+  // Node.js starts to check the timeouts with this event.
+  server.emit('listening');
+  return server;
+}
+
+async function route(
+  calls: Calls,
+  limits: Limits,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  // Browsers send this header with each POST. Otherwise any web page could write to a node on localhost.
+  if (request.headers.origin !== undefined)
+    throw new RpcError(
+      status.PERMISSION_DENIED,
+      'the etcd port refuses web pages; use the HTTP port with --allow-origin',
+    );
+  if (request.url === '/version') return send(response, 200, JSON.stringify(VERSION));
+  const method = findMethod(request);
+  const { rpc } = method;
+  const caller: Caller = {
+    requiresLeader: request.headers['grpc-metadata-hasleader'] === 'true',
+    socket: () => request.socket,
+    onClose: (listener) => response.once('close', listener),
+  };
+  const texts = splitObjects(request, 2 * calls.requestBytes);
+  if (method.kind === 'unary') {
+    request.setTimeout(limits.requestMs);
+    const { value: text = '{}' } = await texts.next();
+    await texts.return(undefined);
+    request.setTimeout(0);
+    const result = await calls.serve(
+      method,
+      caller,
+      () => decode(calls, rpc, text),
+      (message) => toLine(format(rpc, message)),
+    );
+    return result instanceof RpcError ? sendError(response, result) : send(response, 200, result);
+  }
+  async function* requests() {
+    for await (const text of texts) yield decode(calls, rpc, text);
+  }
+  response.setHeader('content-type', JSON_TYPE['content-type']);
+  return calls.stream(method, caller, requests(), {
+    encode: (message) => toLine({ result: format(rpc, message) }),
+    write: (bytes, done) => response.write(bytes, done),
+    end(error) {
+      if (error === null) return void response.end();
+      const { code, message } = error;
+      if (!response.headersSent) response.statusCode = HTTP_STATUS[code] ?? 500;
+      // Clients of etcd 3.4 read `grpc_code`.
+      response.end(toLine({ error: { code, grpc_code: code, message } }));
+    },
+  });
+}
+
+function findMethod({ url = '', method: verb }: IncomingMessage): (typeof METHODS)[number] {
+  const [, path = ''] = PATH.exec(url) ?? [];
+  const shown = url.slice(0, 100);
+  const method = METHODS.find((one) => one.path === path);
+  if (method !== undefined && verb === 'POST') return method;
+  if (method !== undefined) throw unimplemented(`${verb} ${shown}`, 'POST');
+  const unserved = UNSERVED.find((one) => path.startsWith(one.path));
+  if (unserved !== undefined) throw unimplemented(shown, unserved.instead);
+  throw new RpcError(
+    status.NOT_FOUND,
+    `there is no ${shown}; this port has /v3/ and /version, and the HTTP port /health and /metrics`,
+  );
+}
+
+/** Yields the text of each JSON object of a body as soon as it is complete, and at the end any other text. */
+async function* splitObjects(request: IncomingMessage, maxLength: number): AsyncGenerator<string, undefined> {
+  let pending = '';
+  let depth = 0;
+  let place: 'outside' | 'string' | 'escape' = 'outside';
+  try {
+    for await (const chunk of request
+      .setEncoding('utf8')
+      .iterator({ destroyOnReturn: false }) as AsyncIterable<string>) {
+      let start = 0;
+      for (let i = 0; i < chunk.length; i += 1) {
+        const character = chunk[i];
+        if (place === 'escape') place = 'string';
+        else if (character === '"') place = place === 'string' ? 'outside' : 'string';
+        else if (place === 'string') place = character === '\\' ? 'escape' : 'string';
+        else if (character === '{') depth += 1;
+        else if (character === '}' && --depth <= 0) {
+          yield pending + chunk.slice(start, i + 1);
+          pending = '';
+          start = i + 1;
+        }
+      }
+      pending += chunk.slice(start);
+      if (pending.length > maxLength) throw etcdError('requestTooLarge');
+    }
+    if (pending.trim() !== '') yield pending;
+  } finally {
+    request.resume();
+  }
+}
+
+function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): Message {
+  // A lease id may come as a number that a double cannot hold. No string of these messages contains a colon.
+  const exact = text.replace(/:\s*(-?\d{16,19})(?=\s*[,}])/g, ':"$1"');
+  let message: Message;
+  try {
+    message = fromJsonString(input, exact, { ignoreUnknownFields: true });
+  } catch (error) {
+    throw new RpcError(status.INVALID_ARGUMENT, (error as Error).message.slice(0, 300));
+  }
+  if (text.length > requestBytes && toBinary(input, message).length > requestBytes)
+    throw etcdError('requestTooLarge');
+  return message;
+}
+
+function format({ output }: DescMethod, response: Response): unknown {
+  return toJson(output, create(output, response), { useProtoFieldName: true });
+}
+
+function toLine(value: unknown): Buffer {
+  return Buffer.from(`${JSON.stringify(value)}\n`);
+}
+
+function send(response: ServerResponse, code: number, body: string | Buffer): void {
+  response.writeHead(code, { ...JSON_TYPE, 'content-length': Buffer.byteLength(body) }).end(body);
+}
+
+/** Clients of etcd 3.4, such as Patroni 3.0, read `error`. */
+function sendError(response: ServerResponse, { code, message }: RpcError): void {
+  send(response, HTTP_STATUS[code] ?? 500, toLine({ error: message, code, message }));
+}

@@ -1,0 +1,102 @@
+import type { Socket } from 'node:net';
+import { create, type DescMethod, fromBinary, type Message, toBinary } from '@bufbuild/protobuf';
+import {
+  type handleBidiStreamingCall,
+  type handleUnaryCall,
+  Server,
+  type ServerDuplexStream,
+  type ServerUnaryCall,
+  status,
+} from '@grpc/grpc-js';
+import type { Caller, Calls, Response } from './calls.ts';
+import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
+import { METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
+import { asBuffer } from './requests.ts';
+
+type Call = ServerUnaryCall<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
+type Handler = handleUnaryCall<Buffer, Buffer> | handleBidiStreamingCall<Buffer, Buffer>;
+
+/** The most calls on one connection. The client queues further ones. */
+const MAX_STREAMS = 10_000;
+
+/**
+ * Creates a gRPC server that listens nowhere, and gets its connections injected.
+ * @param sockets the open connections, by the client's `ADDRESS:PORT`
+ */
+export function createGrpcServer(calls: Calls, sockets: ReadonlyMap<string, Socket>): Server {
+  const server = new Server({
+    'grpc.enable_channelz': 0,
+    'grpc.max_concurrent_streams': MAX_STREAMS,
+    // As in etcd, a request that is a little too large gets etcd's error instead of gRPC's.
+    'grpc.max_receive_message_length': 2 * calls.requestBytes,
+  });
+  const callerOf = (call: Call): Caller => ({
+    requiresLeader: call.metadata.get('hasleader')[0] === 'true',
+    socket: () => sockets.get(call.getPeer()),
+    // grpc-js emits this at the end of every call.
+    onClose: (listener) => call.on('cancelled', listener),
+  });
+  const asIs = (bytes: Buffer) => bytes;
+  const register = (path: string, kind: 'unary' | 'bidi', handler: Handler) =>
+    server.register(path, handler, asIs, asIs, kind);
+  for (const method of METHODS) {
+    const path = `/${method.rpc.parent.typeName}/${method.rpc.name}`;
+    if (method.kind === 'unary') register(path, 'unary', handleUnary(calls, method, callerOf));
+    else register(path, 'bidi', handleStream(calls, method, callerOf));
+  }
+  for (const { service, methods, instead } of UNSERVED)
+    for (const name of methods)
+      register(`/${service}/${name}`, 'bidi', (call: Call) =>
+        call.emit('error', unimplemented(name, instead)),
+      );
+  return server;
+}
+
+function handleUnary(
+  calls: Calls,
+  method: UnaryMethod,
+  callerOf: (call: Call) => Caller,
+): handleUnaryCall<Buffer, Buffer> {
+  const encode = createEncoder(method.rpc);
+  return async (call, respond) => {
+    const result = await calls.serve(
+      method,
+      callerOf(call),
+      () => decode(calls, method.rpc, call.request),
+      encode,
+    );
+    if (result instanceof RpcError) respond(result);
+    else respond(null, result);
+  };
+}
+
+function handleStream(
+  calls: Calls,
+  method: StreamingMethod,
+  callerOf: (call: Call) => Caller,
+): handleBidiStreamingCall<Buffer, Buffer> {
+  return (call) => {
+    async function* requests() {
+      for await (const bytes of call.iterator({ destroyOnReturn: false }))
+        yield decode(calls, method.rpc, bytes);
+    }
+    void calls.stream(method, callerOf(call), requests(), {
+      encode: createEncoder(method.rpc),
+      write: (bytes, done) => call.write(bytes, done),
+      end: (error) => (error === null ? call.end() : call.emit('error', error)),
+    });
+  };
+}
+
+function decode({ requestBytes }: Calls, { input }: DescMethod, bytes: Buffer): Message {
+  if (bytes.length > requestBytes) throw etcdError('requestTooLarge');
+  try {
+    return fromBinary(input, bytes, { readUnknownFields: false });
+  } catch (error) {
+    throw new RpcError(status.INTERNAL, `grpc: error unmarshalling request: ${(error as Error).message}`);
+  }
+}
+
+function createEncoder({ output }: DescMethod): (response: Response) => Buffer {
+  return (response) => asBuffer(toBinary(output, create(output, response)));
+}

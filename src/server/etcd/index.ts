@@ -1,0 +1,106 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { ServerCredentials } from '@grpc/grpc-js';
+import { pollUntil } from '../../host/clock.ts';
+import type { Logger } from '../../host/log.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { formatHostAndPort, type HostAndPort, readHostAndPort, type Tls } from '../../transport/sockets.ts';
+import { LIMITS, type Limits } from '../http/limits.ts';
+import { Calls } from './calls.ts';
+import { createGateway } from './gateway.ts';
+import { createGrpcServer } from './grpc.ts';
+import { Member } from './member.ts';
+
+/** etcd's v3 protocol on the keys of the Raft store: gRPC and the JSON gateway on one port. See docs/etcd.md. */
+
+export type EtcdOptions = HostAndPort & {
+  /** With TLS, each client must have a certificate that `ca` has signed. */
+  readonly tls: Tls | null;
+  readonly log: Logger;
+  readonly limits?: Partial<Limits>;
+};
+
+export type EtcdServer = {
+  /** Where clients reach the port, such as `http://10.0.0.1:2379`. */
+  readonly url: string;
+  /** Ends all streams, and waits for the other calls to finish. */
+  close(): Promise<void>;
+};
+
+/** How each HTTP/2 connection begins. No method of HTTP/1 does. */
+const PREFACE = 'PRI';
+
+/** @throws Error if it cannot listen on the address */
+export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<EtcdServer> {
+  const { host, port, tls, log } = options;
+  const limits = { ...LIMITS, ...options.limits };
+  const calls = new Calls(new Member(node), limits, log);
+  const sockets = new Map<string, Socket>();
+  const gateway = createGateway(calls, limits);
+  const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
+  const listener = createListener(tls, limits, (socket, isHttp2) => {
+    if (isHttp2) grpc.injectConnection(socket);
+    else gateway.emit('connection', socket);
+  });
+  listener.maxConnections = limits.connections;
+  listener.on('connection', (socket) => {
+    const peer = `${socket.remoteAddress}:${socket.remotePort}`;
+    sockets.set(peer, socket);
+    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(peer));
+  });
+  const close = async () => {
+    listener.close();
+    calls.endStreams();
+    grpc.destroy();
+    await pollUntil(() => calls.open === 0, limits.requestMs);
+    gateway.close();
+    await pollUntil(() => sockets.size === 0, limits.drainMs);
+    for (const socket of sockets.values()) socket.destroy();
+  };
+  await once(listener.listen(port, host), 'listening').catch(async (error) => {
+    await close();
+    throw error;
+  });
+  listener.on('error', (error) => log.warn(`the etcd port cannot accept a connection: ${error.message}`));
+  const address = { host: findPublicHost(node, host), port: (listener.address() as AddressInfo).port };
+  return { url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`, close };
+}
+
+function createListener(
+  tls: Tls | null,
+  limits: Limits,
+  accept: (socket: Socket, isHttp2: boolean) => void,
+): Server {
+  const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: limits.keepAliveMs };
+  if (tls !== null) {
+    // Clients of gRPC offer only h2. One that offers both, such as curl, wants the gateway.
+    const ALPNProtocols = ['http/1.1', 'h2'];
+    const options = {
+      ...tcp,
+      ...tls,
+      ALPNProtocols,
+      requestCert: true,
+      rejectUnauthorized: true,
+      handshakeTimeout: limits.headersMs,
+    };
+    const server = createTlsServer(options, (socket) => accept(socket, socket.alpnProtocol === 'h2'));
+    return server.on('tlsClientError', (_error, socket) => socket.destroy());
+  }
+  return createServer(tcp, (socket) => {
+    const drop = () => socket.destroy();
+    const sniff = () => {
+      const start = socket.read(PREFACE.length) as Buffer | null;
+      if (start === null) return;
+      socket.off('readable', sniff).setTimeout(0, drop).unshift(start);
+      accept(socket, start.toString() === PREFACE);
+    };
+    socket.setTimeout(limits.headersMs, drop).on('readable', sniff);
+  });
+}
+
+/** A port on all interfaces is announced under the host at which the other nodes reach this one. */
+function findPublicHost(node: ServedNode, host: string): string {
+  if (host !== '0.0.0.0' && host !== '::') return host;
+  return readHostAndPort(node.invitation().addresses[node.id] ?? '')?.host ?? host;
+}

@@ -1,0 +1,73 @@
+import { createHash } from 'node:crypto';
+import { isReadOnly, type Transaction, type TransactionResult } from '../../../machines/keys/transactions.ts';
+import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
+import { awaitReadable } from '../routes/raft-requests.ts';
+import { etcdError, toRpcError } from './errors.ts';
+
+/** Returns the 64-bit id under which etcd's clients know the member or the cluster with this name. */
+export function idOf(name: string): bigint {
+  return createHash('sha256').update(name).digest().readBigUInt64BE() >> 1n;
+}
+
+type Success<Op extends KeyOperation> = Extract<Outcome, { type: `${Op['type']}_ok` }>;
+
+/** A node in the role of an etcd member. */
+export class Member {
+  readonly node: ServedNode;
+  readonly #clusterId: bigint;
+  readonly #memberId: bigint;
+  /**
+   * The highest index that this port has answered. A follower learns an outcome from the leader before it has applied
+   * the entry, whereas a member of etcd has always applied what it has answered.
+   */
+  #answeredIndex = 0;
+  #answeredRevision = 0;
+
+  constructor(node: ServedNode) {
+    this.node = node;
+    this.#clusterId = idOf(`cluster ${node.invitation().cluster}`);
+    this.#memberId = idOf(node.id);
+  }
+
+  /** Builds the header of a response. */
+  header(revision = Math.max(this.#answeredRevision, this.node.keys.revision)) {
+    this.#answeredRevision = Math.max(this.#answeredRevision, revision);
+    return {
+      clusterId: this.#clusterId,
+      memberId: this.#memberId,
+      revision: BigInt(revision),
+      raftTerm: BigInt(this.node.status().term),
+    };
+  }
+
+  /** Waits until the node's own state may be read. A serializable read needs no leader. */
+  async awaitReadable(isSerializable: boolean): Promise<void> {
+    await awaitReadable(this.node, isSerializable ? this.#answeredIndex : null);
+  }
+
+  /** Sends an operation to the leader. @throws RpcError */
+  async request<Op extends KeyOperation>(
+    op: Op,
+    bytes = 0,
+  ): Promise<{ readonly outcome: Success<Op>; readonly index: number }> {
+    const { outcome, index } = await this.node.request(op, bytes + ENVELOPE_BYTES);
+    this.#answeredIndex = Math.max(this.#answeredIndex, index ?? 0);
+    if (outcome.type !== 'error' && index !== null) return { outcome: outcome as Success<Op>, index };
+    const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
+    throw isRefused && this.node.status().leader === null ? etcdError('noLeader') : toRpcError(outcome);
+  }
+
+  /** Runs a transaction. One that only reads enters no log. @throws RpcError */
+  async transact(transaction: Transaction, isSerializable = false): Promise<TransactionResult> {
+    if (!isReadOnly(transaction)) {
+      const { outcome } = await this.request(transaction, JSON.stringify(transaction).length);
+      return JSON.parse(outcome.result) as TransactionResult;
+    }
+    await this.awaitReadable(isSerializable);
+    const result = this.node.keys.query(transaction);
+    if (result.type === 'error') throw toRpcError(result);
+    return result;
+  }
+}

@@ -1,0 +1,237 @@
+import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } from '@bufbuild/protobuf';
+import { status } from '@grpc/grpc-js';
+import { lengthOf } from '../../../machines/json.ts';
+import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
+import { membersOf } from '../../../machines/raft/membership.ts';
+import { randomLeaseId } from '../../host/entropy.ts';
+import { bytesToText } from '../../protocol/key-bytes.ts';
+import { etcdError, RpcError, unimplemented } from './errors.ts';
+import { idOf, type Member } from './member.ts';
+import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
+import {
+  formatDelete,
+  formatKey,
+  formatPut,
+  formatRange,
+  formatTransaction,
+  type ResultOf,
+} from './responses.ts';
+import * as pb from './rpc_pb.ts';
+import type { ResponseStream } from './stream.ts';
+import { serveWatches } from './watch.ts';
+
+/** Clients choose features by this version, and some reject any other form of it. */
+export const VERSION = { etcdserver: '3.5.30', etcdcluster: '3.5.0' } as const;
+/** The most renewals of one stream that are on their way through the log. */
+const MAX_RENEWALS = 256;
+
+type Unary<I extends DescMessage, O extends DescMessage> = (
+  member: Member,
+  request: MessageShape<I>,
+) => Promise<Init<O>>;
+type Streaming<I extends DescMessage, O extends DescMessage> = (
+  member: Member,
+  requests: AsyncIterable<MessageShape<I>>,
+  responses: ResponseStream<Init<O>>,
+) => Promise<void>;
+
+/** `path` follows `/v3/` in the gateway. */
+type Named = { readonly rpc: DescMethod; readonly path: string };
+export type UnaryMethod = Named & { readonly kind: 'unary'; readonly serve: Unary<DescMessage, DescMessage> };
+export type StreamingMethod = Named & {
+  readonly kind: 'streaming';
+  readonly serve: Streaming<DescMessage, DescMessage>;
+};
+
+type Rpc<I, O> = Omit<DescMethod, 'input' | 'output'> & { readonly input: I; readonly output: O };
+
+function unary<I extends DescMessage, O extends DescMessage>(
+  rpc: Rpc<I, O>,
+  path: string,
+  serve: Unary<I, O>,
+) {
+  return { kind: 'unary', rpc, path, serve } as UnaryMethod;
+}
+
+function streaming<I extends DescMessage, O extends DescMessage>(
+  rpc: Rpc<I, O>,
+  path: string,
+  serve: Streaming<I, O>,
+) {
+  return { kind: 'streaming', rpc, path, serve } as StreamingMethod;
+}
+
+/** The calls that a node serves, over gRPC and the gateway alike. */
+export const METHODS = [
+  unary(pb.KV.method.range, 'kv/range', range),
+  unary(pb.KV.method.put, 'kv/put', put),
+  unary(pb.KV.method.deleteRange, 'kv/deleterange', deleteRange),
+  unary(pb.KV.method.txn, 'kv/txn', transact),
+  unary(pb.KV.method.compact, 'kv/compaction', compact),
+  streaming(pb.Watch.method.watch, 'watch', serveWatches),
+  unary(pb.Lease.method.leaseGrant, 'lease/grant', grant),
+  unary(pb.Lease.method.leaseRevoke, 'lease/revoke', revoke),
+  streaming(pb.Lease.method.leaseKeepAlive, 'lease/keepalive', keepAlive),
+  unary(pb.Lease.method.leaseTimeToLive, 'lease/timetolive', describeLease),
+  unary(pb.Lease.method.leaseLeases, 'lease/leases', listLeases),
+  unary(pb.Cluster.method.memberList, 'cluster/member/list', listMembers),
+  unary(pb.Maintenance.method.status, 'maintenance/status', describeMember),
+  unary(pb.Maintenance.method.alarm, 'maintenance/alarm', listAlarms),
+];
+
+async function runStep<S extends Step>(member: Member, step: S, isSerializable = false) {
+  const { results, revision } = await member.transact(transactionOf(step), isSerializable);
+  return { header: member.header(revision), result: results[0] as ResultOf<S['type']> };
+}
+
+async function range(member: Member, request: pb.RangeRequest) {
+  const { header, result } = await runStep(member, toRead(request), request.serializable);
+  return { header, ...formatRange(result) };
+}
+
+async function put(member: Member, request: pb.PutRequest) {
+  const step = toPut(request);
+  const { key, content, lease } = step;
+  if (content === 'keep' || lease === 'keep' || step.returnsPrevious) {
+    const { header, result } = await runStep(member, step);
+    return { header, ...formatPut(result) };
+  }
+  // A plain write costs each node less than a transaction.
+  const { value, encoding } = content;
+  const op = { type: 'write', key: bytesToText(key), value, encoding, lease } as const;
+  const { index } = await member.request(op, key.length + lengthOf(value));
+  return { header: member.header(index) };
+}
+
+async function deleteRange(member: Member, request: pb.DeleteRangeRequest) {
+  const { header, result } = await runStep(member, toDelete(request));
+  return { header, ...formatDelete(result) };
+}
+
+async function transact(member: Member, request: pb.TxnRequest) {
+  const ops = [...request.success, ...request.failure].map((op) => op.request);
+  const isSerializable =
+    ops.length > 0 && ops.every((op) => op.case === 'requestRange' && op.value.serializable);
+  const result = await member.transact(toTransaction(request), isSerializable);
+  return { header: member.header(result.revision), ...formatTransaction(result) };
+}
+
+async function compact(member: Member, { revision }: pb.CompactionRequest) {
+  await member.request({ type: 'compact', revision: toNumber(revision) });
+  return { header: member.header() };
+}
+
+async function grant(member: Member, { ID, TTL }: pb.LeaseGrantRequest) {
+  const ttlMs = Math.max(TTL_MS.min, Number(TTL) * 1000);
+  if (ttlMs > TTL_MS.max) throw etcdError('ttlTooLarge');
+  const id = ID === 0n ? randomLeaseId() : String(ID);
+  const { outcome } = await member.request({ type: 'lease', action: 'grant', id, ttlMs });
+  return { header: member.header(outcome.revision), ID: BigInt(id), TTL: toSeconds(ttlMs) };
+}
+
+async function revoke(member: Member, { ID }: pb.LeaseRevokeRequest) {
+  if (ID === 0n) throw etcdError('leaseNotFound');
+  const { outcome } = await member.request({ type: 'lease', action: 'revoke', id: String(ID) });
+  return { header: member.header(outcome.revision) };
+}
+
+/** Renews leases concurrently, and answers in the order of the requests. */
+async function keepAlive(
+  member: Member,
+  requests: AsyncIterable<pb.LeaseKeepAliveRequest>,
+  responses: ResponseStream<Init<typeof pb.LeaseKeepAliveResponseSchema>>,
+) {
+  const open: Promise<void>[] = [];
+  for await (const { ID } of requests) {
+    const renewal = unlessEnded(ID, (id) => member.request({ type: 'lease', action: 'renew', id }));
+    const answered = Promise.all([renewal, open.at(-1)]).then(
+      ([renewed]) =>
+        responses.send({ header: member.header(), ID, TTL: toSeconds(renewed?.outcome.ttlMs ?? 0) }),
+      (error: RpcError) => responses.end(error),
+    );
+    if (open.push(answered) === MAX_RENEWALS) await open.shift();
+  }
+  await open.at(-1);
+}
+
+async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTimeToLiveRequest) {
+  const found = await unlessEnded(ID, (id) => member.request({ type: 'read_lease', id }));
+  if (found === null) return { header: member.header(), ID, TTL: -1n };
+  await member.awaitReadable(true);
+  const { remainingMs, ttlMs } = found.outcome;
+  const keys = withKeys ? member.node.keys.leases.listKeys(String(ID)).map(formatKey) : [];
+  return { header: member.header(), ID, TTL: toSeconds(remainingMs), grantedTTL: toSeconds(ttlMs), keys };
+}
+
+/** Runs a request for a lease, and returns null if that does not exist. */
+async function unlessEnded<T>(id: bigint, request: (id: string) => Promise<T>): Promise<T | null> {
+  try {
+    return id === 0n ? null : await request(String(id));
+  } catch (error) {
+    if (error instanceof RpcError && error.code === status.NOT_FOUND) return null;
+    throw error;
+  }
+}
+
+function toSeconds(ms: number): bigint {
+  return BigInt(Math.floor(ms / 1000));
+}
+
+async function listLeases(member: Member) {
+  await member.awaitReadable(false);
+  return {
+    header: member.header(),
+    leases: member.node.keys.leases.list().map((id) => ({ ID: BigInt(id) })),
+  };
+}
+
+async function listMembers(member: Member, { linearizable }: pb.MemberListRequest) {
+  if (linearizable) await member.awaitReadable(false);
+  const { node } = member;
+  const { membership } = node.status();
+  const addresses = new Map(Object.entries(node.invitation().addresses));
+  const urls = new Map(node.health().members.map(({ id, etcdUrl }) => [id, etcdUrl]));
+  const members = membersOf(membership).map((name) => ({
+    ID: idOf(name),
+    name,
+    peerURLs: addresses.has(name) ? [`tcp://${addresses.get(name)}`] : [],
+    clientURLs: [urls.get(name)].filter((url) => url !== undefined),
+    isLearner: membership.learners.includes(name),
+  }));
+  return { header: member.header(0), members };
+}
+
+async function describeMember(member: Member) {
+  const { node } = member;
+  const { leader, term, commitIndex, appliedIndex, role } = node.status();
+  const { fileBytes = 0, reusableBytes = 0 } =
+    node.health().members.find(({ id }) => id === node.id)?.disk ?? {};
+  const alarms = findAlarms(member).map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE`);
+  return {
+    header: member.header(),
+    version: VERSION.etcdserver,
+    dbSize: BigInt(fileBytes),
+    dbSizeInUse: BigInt(Math.round(fileBytes - reusableBytes)),
+    leader: leader === null ? 0n : idOf(leader),
+    raftIndex: BigInt(commitIndex),
+    raftTerm: BigInt(term),
+    raftAppliedIndex: BigInt(appliedIndex),
+    errors: leader === null ? [etcdError('noLeader').message, ...alarms] : alarms,
+    isLearner: role === 'learner',
+  };
+}
+
+async function listAlarms(member: Member, { action, alarm }: pb.AlarmRequest) {
+  if (action !== pb.AlarmRequest_AlarmAction.GET)
+    throw unimplemented(
+      'changes of alarms',
+      '"actorum admin compact", or add disk space. NOSPACE then ends by itself',
+    );
+  return { header: member.header(), alarms: alarm === pb.AlarmType.CORRUPT ? [] : findAlarms(member) };
+}
+
+function findAlarms({ node }: Member) {
+  const full = node.health().members.filter(({ disk }) => disk?.isFull);
+  return full.map(({ id }) => ({ memberID: idOf(id), alarm: pb.AlarmType.NOSPACE }));
+}

@@ -1,0 +1,58 @@
+import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
+import type { RpcError } from './errors.ts';
+
+/** A stream takes no more responses while its client has this much to read. */
+const BUFFERED_BYTES = 64 * 1024;
+
+/** The response side of a stream in gRPC or in the gateway. */
+export type Output<Response> = {
+  encode(response: Response): Buffer;
+  /** Calls `done` when the bytes have left this process. It may never do so if the client has gone. */
+  write(bytes: Buffer, done: () => void): void;
+  end(error: RpcError | null): void;
+};
+
+/** The responses of one streaming call, with back-pressure. */
+export class ResponseStream<Response> {
+  /** Emits when the stream is ready again, and completes when it ends. */
+  readonly drains = new Subject<void>();
+  readonly ended = new ReplaySubject<void>();
+  readonly #output: Output<Response>;
+  #bufferedBytes = 0;
+  #hasEnded = false;
+
+  constructor(output: Output<Response>) {
+    this.#output = output;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  get isReady(): boolean {
+    return !this.#hasEnded && this.#bufferedBytes < BUFFERED_BYTES;
+  }
+
+  /** Resolves when the client has read enough, or the stream has ended. */
+  async ready(): Promise<void> {
+    if (!this.isReady) await firstValueFrom(this.drains, { defaultValue: undefined });
+  }
+
+  send(response: Response): void {
+    if (this.#hasEnded) return;
+    const bytes = this.#output.encode(response);
+    this.#bufferedBytes += bytes.length;
+    this.#output.write(bytes, () => {
+      this.#bufferedBytes -= bytes.length;
+      if (this.#bufferedBytes === 0) this.drains.next();
+    });
+  }
+
+  end(error: RpcError | null): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#output.end(error);
+    this.drains.complete();
+    this.ended.next();
+  }
+}

@@ -1,0 +1,42 @@
+/** The limits of the HTTP port. The etcd port has the same, and answers with etcd's errors. */
+export type Limits = {
+  /** The maximum size of a request body. Larger requests get 413. */
+  readonly bodyBytes: number;
+  /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
+  readonly openRequests: number;
+  /**
+   * The maximum total size of the responses that are buffered for slow clients. When it is exceeded, the connection
+   * with the oldest buffered response is closed.
+   */
+  readonly unreadBytes: number;
+  /** The maximum number of requests per second from one IP address. Further requests get 429. */
+  readonly requestsPerSecond: number;
+  readonly connections: number;
+  /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
+  readonly headersMs: number;
+  readonly requestMs: number;
+  /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
+  readonly historyBytes: number;
+  readonly keepAliveMs: number;
+  /** Requests that take longer than this are logged. */
+  readonly slowMs: number;
+  /**
+   * How long the node keeps serving open connections at shutdown, at most. This gives clients time to receive a
+   * `Connection: close` header and switch to another node.
+   */
+  readonly drainMs: number;
+};
+
+export const LIMITS: Limits = {
+  bodyBytes: 1024 * 1024,
+  openRequests: 10_000,
+  unreadBytes: 128 * 1024 * 1024,
+  requestsPerSecond: Number.POSITIVE_INFINITY,
+  connections: 10_000,
+  headersMs: 10_000,
+  requestMs: 30_000,
+  historyBytes: 4 * 1024 * 1024,
+  keepAliveMs: 15_000,
+  slowMs: 1_000,
+  drainMs: 1_000,
+};

@@ -1,0 +1,267 @@
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { get } from 'node:https';
+import { join } from 'node:path';
+import { credentials } from '@grpc/grpc-js';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { createLogger } from '../../../src/host/log.ts';
+import { openEtcd } from '../../../src/server/etcd/index.ts';
+import type { Limits } from '../../../src/server/http/limits.ts';
+import { startNode } from '../../../src/server/index.ts';
+import { type Certificate, createAuthority } from '../../support/certificates.ts';
+import { runCommand } from '../../support/command.ts';
+import { isInstalled } from '../../support/programs.ts';
+import { freePorts } from '../../support/served-cluster.ts';
+import { EmbeddedCluster } from '../embedded-cluster.ts';
+import { MemoryNode } from '../memory-node.ts';
+import { askPlainly, readText, sendPlainly } from '../plain-request.ts';
+import { EtcdClient, type Message } from './etcd-client.ts';
+
+const PATIENCE = { timeout: 60_000 };
+const key = btoa('a');
+const ALL = { key: btoa('\0'), range_end: btoa('\0') };
+
+async function start(limits: Partial<Limits> = {}, node = new MemoryNode()) {
+  const server = await openEtcd(node, {
+    host: '127.0.0.1',
+    port: 0,
+    tls: null,
+    log: createLogger('error'),
+    limits: { drainMs: 0, ...limits },
+  });
+  onTestFinished(() => server.close());
+  return { ...server, node, client: new EtcdClient(server.url) };
+}
+
+async function startServed() {
+  const address = `127.0.0.1:${await freePorts(1)}`;
+  return {
+    cluster: await EmbeddedCluster.start(['n1'], '--etcd', address),
+    client: new EtcdClient(`http://${address}`),
+  };
+}
+
+async function watch(client: EtcdClient, request: object) {
+  const stream = client.open('watch');
+  stream.write({ create_request: request });
+  await once(stream, 'data');
+  return stream;
+}
+
+const revisionsOf = (responses: Message[]) =>
+  responses.flatMap(({ events = [] }) => events.map(({ kv }: Message) => Number(kv.mod_revision)));
+
+it('shares its keys with HTTP, and a backup keeps their bytes, revisions and leases', async () => {
+  const [{ cluster, client }, copy] = await Promise.all([startServed(), startServed()]);
+  const { ID: lease } = await client.call('lease/grant', { TTL: 600 });
+  const values = { json: '{"n": 1.0}', long: '9007199254740993', text: 'caf\xc3\xa9', '\xff': '\0\x80' };
+  await cluster.ask('n1', 'PUT', '/kv/http', { a: 'é' });
+  await cluster.ask('n1', 'PUT', '/kv/json', 0);
+  for (const [name, value] of Object.entries(values))
+    await client.call('kv/put', { key: btoa(name), value: btoa(value), lease });
+  expect((await cluster.ask('n1', 'GET', '/kv')).body.items).toMatchObject([
+    { key: 'http', value: { a: 'é' } },
+    { key: 'json', value: { n: 1 } },
+    { key: 'long', value: '9007199254740993' },
+    { key: 'text', value: 'café' },
+    { key: '\udcff', value: { $base64: 'AIA=' } },
+  ]);
+  const { kvs } = await client.call('kv/range', ALL);
+  expect(kvs.map(({ value }: Message) => atob(value))).toEqual([
+    '{"a":"\xc3\xa9"}',
+    ...Object.values(values),
+  ]);
+  const file = join(cluster.directory, 'backup');
+  await runCommand(backupCommand, [cluster.url('n1'), file]);
+  await runCommand(restoreCommand, [copy.cluster.url('n1'), file]);
+  expect((await copy.client.call('kv/range', ALL)).kvs).toEqual(kvs);
+  expect((await copy.client.call('kv/range', { key, revision: kvs[0].mod_revision })).message).toMatch(
+    'compacted',
+  );
+  await copy.client.call('lease/revoke', { ID: lease });
+  expect((await copy.client.call('kv/range', ALL)).count).toBe('1');
+});
+
+describe('streams', () => {
+  it('report progress only behind the backlog, and split a large revision on request', async () => {
+    const { client, node } = await start();
+    const written = Array.from({ length: 30 }, (_, i) => node.write(`k${i}`, 'x'.repeat(100_000)));
+    const stream = await watch(client, { ...ALL, start_revision: 1, prev_kv: true, fragment: true });
+    const findProgress = () =>
+      stream.write({ progress_request: {} }) &&
+      stream.responses.findIndex(({ watch_id }) => watch_id === '-1');
+    await expect.poll(findProgress, PATIENCE).toBeGreaterThan(0);
+    expect(revisionsOf(stream.responses.slice(0, Number(findProgress())))).toEqual(written);
+    await client.call('kv/deleterange', ALL);
+    stream.write({ cancel_request: {} });
+    await expect.poll(() => stream.responses.at(-1).canceled, PATIENCE).toBe(true);
+    expect(stream.responses.filter(({ events }) => events?.[0].type).map(({ fragment }) => fragment)).toEqual(
+      [true, true, undefined],
+    );
+  });
+
+  it('queue nothing for a client that does not read, and cancel its watch when the history has moved on', async () => {
+    const { client, node } = await start({}, new MemoryNode(1_000_000));
+    const { responses } = await watch(client, { key });
+    for (let i = 0; i < 50; i += 1) node.write('a', 'x'.repeat(100_000));
+    await expect
+      .poll(() => responses.at(-1).compact_revision, PATIENCE)
+      .toBe(String(node.keys.history.floor + 1));
+    expect([revisionsOf(responses), node.keys.watches.size]).toEqual([[1], 0]);
+  });
+
+  it('end without a leader only if they require one, and all end with the node', async () => {
+    const { client, node, close } = await start({ drainMs: 60_000 });
+    const patient = await watch(client, { key });
+    client.metadata.set('hasleader', 'true');
+    const strict = await watch(client, { key });
+    node.state = { leader: null };
+    const noLeader = { code: 14, message: 'etcdserver: no leader' };
+    expect(await client.call('kv/put', { key })).toEqual(noLeader);
+    await expect.poll(() => strict.responses[1], PATIENCE).toEqual(noLeader);
+    await close();
+    await expect
+      .poll(() => patient.responses[1], PATIENCE)
+      .toEqual({ code: 14, message: 'etcdserver: server stopped' });
+  });
+
+  it('of the gateway take several requests, with exact lease ids, and free their watches', async () => {
+    const { url, client, node } = await start();
+    const ID = '9223372036854775807';
+    await client.call('lease/grant', { ID, TTL: 0 });
+    const text = await readText(
+      await sendPlainly(`${url}/v3/lease/keepalive`, { method: 'POST', body: `{"ID": 5}{"ID":\n${ID}}` }),
+    );
+    const results = text
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line).result);
+    expect(results.map(({ header, ...rest }) => rest)).toEqual([{ ID: '5' }, { ID, TTL: '2' }]);
+    const events = await sendPlainly(`${url}/v3/watch`, {
+      method: 'POST',
+      body: JSON.stringify({ createRequest: { key } }),
+    });
+    node.write('a', 1);
+    expect(await readText(events, (lines) => lines.includes('events'))).toContain('"value":"MQ=="');
+    await expect.poll(() => node.keys.watches.size, PATIENCE).toBe(0);
+  });
+});
+
+describe('limits', () => {
+  it('refuse large and malformed requests, and web pages, before they reach the store', async () => {
+    const { client, node, url } = await start({ bodyBytes: 100_000 });
+    const tooLarge = { code: 3, message: 'etcdserver: request is too large' };
+    for (const way of ['call', 'post'] as const) {
+      expect(await client[way]('kv/put', { key, value: btoa('x'.repeat(130_000)) })).toMatchObject(tooLarge);
+      expect(await client[way]('kv/put', { key: btoa('x'.repeat(1025)) })).toMatchObject(tooLarge);
+      expect((await client[way]('kv/txn', { compare: Array(129).fill({ key }) })).message).toMatch(
+        'too many operations',
+      );
+    }
+    for (const body of ['{"key": "!"}', '{"key":', '}', '[1]', '{"a":'.repeat(9000)])
+      expect(await askPlainly(`${url}/v3/kv/put`, 'POST', body, {})).toMatchObject({
+        status: 400,
+        body: { code: 3, error: expect.any(String) },
+      });
+    const fromPage = await askPlainly(`${url}/v3/kv/put`, 'POST', JSON.stringify({ key }), { origin: url });
+    expect([fromPage.status, node.requests]).toEqual([403, []]);
+  });
+
+  it('refuse calls beyond the open ones and beyond the rate', async () => {
+    const { client, node } = await start({ openRequests: 1 });
+    let proceed = () => {};
+    node.stepper = new Promise((resolve) => {
+      proceed = resolve;
+    });
+    const tooMany = { code: 8, message: 'etcdserver: too many requests' };
+    const calls = [client.call('kv/put', { key }), client.call('kv/put', { key })];
+    expect(await Promise.race(calls)).toEqual(tooMany);
+    proceed();
+    await Promise.all(calls);
+    expect(node.index).toBe(1);
+    const limited = await start({ requestsPerSecond: 1 });
+    expect(
+      await Promise.all(Array.from({ length: 50 }, () => limited.client.call('kv/put', { key }))),
+    ).toContainEqual(tooMany);
+  });
+
+  it('close the connection that has left its responses unread for the longest time', async () => {
+    const { client, node, url } = await start({ unreadBytes: 1_500_000 });
+    const [first, second] = [await watch(client, { key }), await watch(new EtcdClient(url), { key })];
+    node.write('a', 'x'.repeat(1_000_000));
+    await expect
+      .poll(() => [first.responses[1]?.code, revisionsOf(second.responses)], PATIENCE)
+      .toEqual([14, [1]]);
+  });
+});
+
+it('names the replacement of a call that it does not serve', async () => {
+  const { client } = await start();
+  const asIs = (bytes: Buffer) => bytes;
+  const [error] = await once(
+    client.grpc.makeServerStreamRequest('/etcdserverpb.Maintenance/Snapshot', asIs, asIs, Buffer.of()),
+    'error',
+  );
+  expect(error).toMatchObject({ code: 12, details: expect.stringContaining('actorum backup') });
+  expect(await client.post('auth/user/add', {})).toMatchObject({
+    status: 501,
+    message: expect.stringContaining('certificates'),
+  });
+});
+
+describe('access', () => {
+  it.each([
+    [{ authorize: () => true }, 'would bypass the authorize hook'],
+    [{ etcd: '0.0.0.0:0' }, 'there is no TLS'],
+    [{ etcdClientCa: 'ca.pem' }, 'needs etcd and tls.cert'],
+    [{ workload: 'lww-kv' }, 'only the Raft store'],
+    [{ store: 'postgres://localhost/shop' }, 'only the Raft store'],
+  ] as const)('a node does not start with %o', async (options, text) => {
+    await expect(startNode({ etcd: '127.0.0.1:0', ...options })).rejects.toThrow(text);
+  });
+
+  it.skipIf(!isInstalled('openssl'))(
+    'with TLS and tokens, only a certificate of the client CA is admitted',
+    async () => {
+      const cluster = await EmbeddedCluster.plan(['n1']);
+      const [own, admitted] = [createAuthority()('n1'), createAuthority('clients')('app')];
+      const [port] = await freePorts(1);
+      const option = (name: string, text: string) => {
+        writeFileSync(join(cluster.directory, name), text, { mode: 0o600 });
+        return `--${name}=${join(cluster.directory, name)}`;
+      };
+      const options = [
+        `--etcd=127.0.0.1:${port}`,
+        option('token-file', `${'t'.repeat(32)} admin`),
+        ...Object.entries(own).map(([part, text]) => option(`tls-${part}`, text)),
+      ];
+      await expect(cluster.run('n1', ...options)).rejects.toThrow('would bypass --token-file');
+      await expect(cluster.run('n1', ...options, option('etcd-client-ca', ''))).rejects.toThrow(
+        'no certificate',
+      );
+      await cluster.run('n1', ...options, option('etcd-client-ca', admitted.ca));
+      const url = `https://localhost:${port}`;
+      const attempt = async (proof?: Certificate) => {
+        const secure = credentials.createSsl(
+          Buffer.from(own.ca),
+          proof && Buffer.from(proof.key),
+          proof && Buffer.from(proof.cert),
+        );
+        const { code = 0 } = await new EtcdClient(url, secure).call('kv/put', { key });
+        const answered = once(get(`${url}/version`, { ...proof, ca: own.ca, agent: false }), 'response');
+        return [
+          code,
+          await answered.then(
+            ([answer]) => answer.resume().statusCode,
+            () => 'refused',
+          ),
+        ];
+      };
+      expect(await attempt(admitted)).toEqual([0, 200]);
+      expect(await attempt(own)).toEqual([14, 'refused']);
+      expect(await attempt()).toEqual([14, 'refused']);
+      expect((await new EtcdClient(url).call('kv/put', { key })).code).toBe(14);
+    },
+  );
+});
