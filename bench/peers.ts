@@ -16,7 +16,9 @@ and sync every write. 64 clients raise counters, and the counters must add up. T
 targets. The exit code is 1 if a request or a part has failed.
 
   keys               writes on 3 nodes: over 64 sockets, through actorum/client, and at a fixed rate
-  etcd               the same over gRPC: 64 sockets, one socket, and a fixed rate
+  etcd               etcd over gRPC: writes over 64 sockets, over one, and at a fixed rate; reads; writes that each
+                     reach one of 1,000 watchers; and renewals of as many leases as there are keys
+  grpc               the same on 3 nodes of "serve --etcd"
   actors-1           events on 1 node: with the client's numbered idempotency keys, for one actor, and with unique keys
   actors-3           the same on 3 nodes; also through actorum/client, at a fixed rate, and for orders of 2 kB
   row-per-actor      XState, Fastify and a PostgreSQL row per actor, with idempotency keys; also at a fixed rate

@@ -4,6 +4,7 @@ import { median } from '../../src/util/percentiles.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { cpuUs } from '../child.ts';
 import { progress } from '../script.ts';
+import { etcdReaders, etcdWriters, leaseRenewers, valuesOfEtcd, watchedWriters } from './etcd-workloads.ts';
 import { measureOutages } from './failover.ts';
 import { closedLoop, openLoop } from './load.ts';
 import type { HttpRequest } from './sockets.ts';
@@ -14,13 +15,11 @@ import {
   type Clients,
   Counters,
   type Events,
-  etcdWriters,
   eventSenders,
   keyWriters,
   Orders,
   program,
   valuesOfActors,
-  valuesOfEtcd,
   valuesOfKeys,
 } from './workloads.ts';
 
@@ -125,14 +124,23 @@ async function keys(bench: Bench): Promise<void> {
   bench.check(counters.problemWith(await valuesOfKeys((await cluster.leader()).url)));
 }
 
-async function etcd(bench: Bench): Promise<void> {
-  const [name, counters] = [WHAT.etcd, new Counters(bench.settings.count)];
-  const cluster = await bench.system.etcd();
-  const writers = async (sockets: number) => etcdWriters((await cluster.leader()).url, counters, sockets);
-  await bench.measure(name, WHAT.sockets, writers(CLIENTS), { creates: counters, warmUp: 'code' });
-  await bench.measure(name, WHAT.oneSocket, writers(1));
-  await bench.measureAtRate(name, writers(CLIENTS));
-  bench.check(counters.problemWith(await valuesOfEtcd((await cluster.leader()).url)));
+async function grpcRows(bench: Bench, name: string, cluster: Cluster): Promise<void> {
+  const { count } = bench.settings;
+  const counters = new Counters(count);
+  const url = async () => (await cluster.leader()).url;
+  await bench.measure(name, WHAT.sockets, etcdWriters(await url(), counters, CLIENTS), { creates: counters });
+  await bench.measure(name, WHAT.oneSocket, etcdWriters(await url(), counters, 1));
+  await bench.measureAtRate(name, etcdWriters(await url(), counters, CLIENTS));
+  bench.check(counters.problemWith(await valuesOfEtcd(await url())));
+  const how = { warmUp: 'code' } as const;
+  await bench.measure(name, WHAT.reads, etcdReaders(await url(), counters), how);
+  await bench.measure(name, WHAT.watchers, watchedWriters(await url()), how);
+  await bench.measure(
+    name,
+    `renewals of ${formatNumber(count)} leases`,
+    leaseRenewers(await url(), count),
+    how,
+  );
 }
 
 /**
@@ -289,7 +297,8 @@ export type Part = { readonly needs?: 'etcd' | 'PostgreSQL'; run(bench: Bench): 
 /** Parts that are compared run soon after each other. */
 export const PARTS = {
   keys: { run: keys },
-  etcd: { needs: 'etcd', run: etcd },
+  etcd: { needs: 'etcd', run: async (bench) => grpcRows(bench, WHAT.etcd, await bench.system.etcd()) },
+  grpc: { run: async (bench) => grpcRows(bench, WHAT.grpc, await bench.system.etcd('actorum')) },
   'actors-1': { run: oneNode },
   'actors-3': { run: threeNodes },
   'row-per-actor': { needs: 'PostgreSQL', run: rowPerActor },

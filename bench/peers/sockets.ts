@@ -98,27 +98,43 @@ const uint24At = (text: string, at: number) =>
 /** A string of fewer than 127 bytes has this form in HPACK and in Protocol Buffers. */
 const sized = (text: string) => char(text.length) + text;
 
-const PUT_FIELDS = [
-  [':method', 'POST'],
-  [':scheme', 'http'],
-  [':path', '/etcdserverpb.KV/Put'],
-  [':authority', '127.0.0.1'],
-  ['content-type', 'application/grpc'],
-  ['te', 'trailers'],
-] as const;
-/** The first call adds the fields to HPACK's dynamic table, whose newest entry has index 62 (RFC 7541, sections 2.3.3 and 6). */
-const LITERAL_FIELDS = PUT_FIELDS.map(([name, value]) => `\x40${sized(name)}${sized(value)}`).join('');
-const INDEXED_FIELDS = char(...PUT_FIELDS.map((_, age) => 0x80 | (62 + age)).reverse());
+/** A field of Protocol Buffers with fewer than 127 bytes. */
+export const bytesField = (field: number, text: string) => char((field << 3) | 2) + sized(text);
+export const numberField = (field: number, value: number) => char(field << 3) + varint(value);
+const varint = (value: number): string =>
+  value < 128 ? char(value) : char(128 | (value & 127)) + varint(value >> 7);
 
-/** A gRPC connection to etcd, with any number of calls at a time. The calls of one tick share a write. */
+const fieldsOf = (method: string) =>
+  [
+    [':method', 'POST'],
+    [':scheme', 'http'],
+    [':path', `/etcdserverpb.${method}`],
+    [':authority', '127.0.0.1'],
+    ['content-type', 'application/grpc'],
+    ['te', 'trailers'],
+  ] as const;
+/** The first call adds the fields to HPACK's dynamic table, whose newest entry has index 62 (RFC 7541, sections 2.3.3 and 6). */
+const literalFields = (method: string) =>
+  fieldsOf(method)
+    .map(([name, value]) => `\x40${sized(name)}${sized(value)}`)
+    .join('');
+const INDEXED_FIELDS = char(
+  ...fieldsOf('')
+    .map((_, age) => 0x80 | (62 + age))
+    .reverse(),
+);
+
+/** A gRPC connection for one method of etcd, with any number of calls at a time. The calls of one tick share a write. */
 export class EtcdConnection {
   readonly #socket: Socket;
   readonly #calls = new Map<number, Pending<boolean>>();
   #nextStream = 1;
   #received = '';
   #unsent = '';
+  readonly #method: string;
 
-  constructor(url: string) {
+  constructor(url: string, method: string) {
+    this.#method = method;
     this.#socket = socketTo(
       url,
       (text) => this.#read(text),
@@ -127,22 +143,43 @@ export class EtcdConnection {
       },
     );
     this.#socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-    this.#send(TYPE.settings, 0, 0, '');
-    // Enough for 30 million answers.
+    // The windows of each stream and of the connection are enough for 30 million answers.
+    this.#send(TYPE.settings, 0, 0, `\0\x04${uint32(2 ** 30)}`);
     this.#send(TYPE.windowUpdate, 0, 0, uint32(2 ** 30));
   }
 
-  /** @returns whether etcd has stored the value @throws Error if the connection is closed */
-  put(key: string, value: string): Promise<boolean> {
+  /** @returns whether the call has succeeded @throws Error if the connection is closed */
+  call(message: string): Promise<boolean> {
+    return this.#ask(this.#begin(), FLAG.endStream, message);
+  }
+
+  /** Begins a streaming call. `ask` and `next` resolve with its next response, so only one may be under way. */
+  open() {
+    const stream = this.#begin();
+    return { ask: (message: string) => this.#ask(stream, 0, message), next: () => this.#next(stream) };
+  }
+
+  #begin(): number {
+    const stream = this.#nextStream;
+    this.#nextStream += 2;
+    this.#send(
+      TYPE.headers,
+      FLAG.endHeaders,
+      stream,
+      stream === 1 ? literalFields(this.#method) : INDEXED_FIELDS,
+    );
+    return stream;
+  }
+
+  #ask(stream: number, flags: number, message: string): Promise<boolean> {
+    this.#send(TYPE.data, flags, stream, `\0${uint32(message.length)}${message}`);
+    return this.#next(stream);
+  }
+
+  #next(stream: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) throw closed();
-      const stream = this.#nextStream;
-      this.#nextStream += 2;
       this.#calls.set(stream, { resolve, reject });
-      // The fields 1 and 2 of PutRequest.
-      const message = `\x0a${sized(key)}\x12${sized(value)}`;
-      this.#send(TYPE.headers, FLAG.endHeaders, stream, stream === 1 ? LITERAL_FIELDS : INDEXED_FIELDS);
-      this.#send(TYPE.data, FLAG.endStream, stream, `\0${uint32(message.length)}${message}`);
     });
   }
 

@@ -6,9 +6,9 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, statSync, sy
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { etcdOptions, type Member, planMembers } from '../../test/support/etcd.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
-import { freePorts } from '../../test/support/served-cluster.ts';
 import { bundleOf } from '../bundle.ts';
 import { familyCpuMsOf } from '../cpu.ts';
 
@@ -45,7 +45,7 @@ export class System {
 
   /** Starts Raft nodes. */
   async actorum(count: number, holds: 'keys' | 'actors'): Promise<Cluster> {
-    const members = await membersOf(count);
+    const members = await planMembers(count);
     const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
     const servers = members.map(({ name, http }) => {
       const options = flags({ id: name, cluster, http, 'data-dir': join(this.#dir, name) });
@@ -57,21 +57,16 @@ export class System {
     });
   }
 
-  async etcd(): Promise<Cluster> {
-    const members = await membersOf(3);
-    const servers = members.map(({ name, http, peer }) => {
-      const options = flags({
-        name,
-        'data-dir': join(this.#dir, name),
-        'listen-client-urls': `http://${http}`,
-        'advertise-client-urls': `http://${http}`,
-        'listen-peer-urls': `http://${peer}`,
-        'initial-advertise-peer-urls': `http://${peer}`,
-        'initial-cluster': members.map((one) => `${one.name}=http://${one.peer}`).join(),
-        logger: 'zap',
-        'log-level': 'error',
-      });
-      return this.#server('etcd', options, http, '/health');
+  /** Starts three servers of etcd's protocol. */
+  async etcd(program: 'etcd' | 'actorum' = 'etcd'): Promise<Cluster> {
+    const members = await planMembers(3);
+    const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
+    const servers = members.map((member) => {
+      const { name, http } = member;
+      const dir = join(this.#dir, name);
+      if (program === 'etcd') return this.#server('etcd', etcdOptions(member, members, dir), http, '/health');
+      const options = flags({ id: name, cluster, etcd: http, http: '127.0.0.1:0', 'data-dir': dir });
+      return this.#server(PROGRAM, ['serve', ...options], http, '/version');
     });
     return this.#cluster(servers, async ({ url }) => {
       type Status = { leader: string; header: { member_id: string } };
@@ -83,7 +78,7 @@ export class System {
   /** Adds a worker of the PostgreSQL store, and waits until all have equal shares. @returns its URL */
   async worker(): Promise<string> {
     const store = (await this.#postgres()).url;
-    const [{ http }] = (await membersOf(1)) as [Member];
+    const [{ http }] = (await planMembers(1)) as [Member];
     const { url, start } = this.#server(
       PROGRAM,
       ['serve', ...flags({ store, http }), ...MACHINES],
@@ -104,7 +99,7 @@ export class System {
   async rowPerActor(): Promise<string> {
     const database = (await this.#postgres()).urlOf('admin');
     const bundle = await bundleOf('peers/row-per-actor.ts', this.#dir);
-    const [{ http }] = (await membersOf(1)) as [Member];
+    const [{ http }] = (await planMembers(1)) as [Member];
     const args = [bundle, new URL(`http://${http}`).port, database];
     const { url, start } = this.#server('node', args, http, '/ready');
     await start();
@@ -202,13 +197,6 @@ export class System {
     }
     throw new Error(`the benchmark has waited a minute for ${what}`);
   }
-}
-
-type Member = { readonly name: string; readonly http: string; readonly peer: string };
-
-async function membersOf(count: number): Promise<Member[]> {
-  const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
-  return addresses.slice(count).map((peer, i) => ({ name: `n${i + 1}`, http: addresses[i] as string, peer }));
 }
 
 const flags = (options: Record<string, string>) =>

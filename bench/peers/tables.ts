@@ -3,6 +3,7 @@ import { type Column, markdown } from '../script.ts';
 /** The names of systems and of loads. */
 export const WHAT = {
   keys: 'keys, 3 nodes',
+  grpc: 'keys over gRPC, 3 nodes',
   etcd: 'etcd, 3 nodes',
   oneNode: 'actors, 1 node',
   threeNodes: 'actors, 3 nodes',
@@ -12,6 +13,8 @@ export const WHAT = {
 
   sockets: '64 sockets',
   oneSocket: 'one socket',
+  reads: 'linearizable reads',
+  watchers: 'puts to 1,000 watchers',
   program: 'actorum/client',
   oneActor: 'one actor',
   uniqueKeys: 'unique idempotency keys',
@@ -69,6 +72,7 @@ export function ratiosOf(rows: readonly Row[]): RatioRow[] {
   const [oneBusy, twoBusy] = [find(WHAT.oneWorker, WHAT.busy), find(WHAT.twoWorkers, WHAT.busy)];
   const targets = [
     ['key writes, beside etcd with 64 sockets', 'perSecond', find(WHAT.keys), find(WHAT.etcd), 1],
+    ['the same over gRPC', 'perSecond', find(WHAT.grpc), find(WHAT.etcd), 0.7],
     ['2 kB on 3 nodes, beside the row per actor', 'perSecond', ...beside(WHAT.threeNodes, WHAT.medium), 1.25],
     ['their p99 at the fixed rate', 'p99Ms', ...beside(WHAT.threeNodes, WHAT.mediumAtRate), 4],
     ['20 kB on 3 nodes, beside the row per actor', 'perSecond', ...beside(WHAT.threeNodes, WHAT.large), 1.5],

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Cluster as Client } from '../../src/client/index.ts';
 import { sleep } from '../../src/host/clock.ts';
 import type { Call } from './load.ts';
-import { Connection, EtcdConnection } from './sockets.ts';
+import { Connection } from './sockets.ts';
 import { fetchJson } from './systems.ts';
 
 export const CLIENTS = 64;
@@ -58,7 +58,7 @@ async function overHttp(urls: readonly string[], callOf: (connection: Connection
   return { calls: connections.map(callOf), close: closerOf(connections) };
 }
 
-const closerOf = (connections: readonly { close(): void }[]) => () => {
+export const closerOf = (connections: readonly { close(): void }[]) => () => {
   for (const connection of connections) connection.close();
 };
 
@@ -74,22 +74,6 @@ export async function valuesOfKeys(url: string, after = ''): Promise<number[]> {
   type Page = { items: { value: number }[]; next: string | null };
   const { items, next } = await fetchJson<Page>(`${url}/kv?prefix=a&limit=1000${after && `&after=${after}`}`);
   return [...items.map(({ value }) => value), ...(next === null ? [] : await valuesOfKeys(url, next))];
-}
-
-export function etcdWriters(url: string, keys: Counters, sockets: number): Clients {
-  const connections = Array.from({ length: sockets }, () => new EtcdConnection(url));
-  const calls = Array.from({ length: CLIENTS }, (_, i): Call => {
-    const connection = connections[i % sockets] as EtcdConnection;
-    const put = (key: string, value: number) => connection.put(key, String(value));
-    return () => keys.raise(put);
-  });
-  return { calls, close: closerOf(connections) };
-}
-
-export async function valuesOfEtcd(url: string): Promise<number[]> {
-  const range = { key: btoa('a'), range_end: btoa('b') };
-  const { kvs } = await fetchJson<{ kvs: { value: string }[] }>(`${url}/v3/kv/range`, range);
-  return kvs.map(({ value }) => Number(atob(value)));
 }
 
 /** Posts an event with an idempotency key. @returns the status of the answer */

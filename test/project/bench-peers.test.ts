@@ -3,8 +3,9 @@ import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
+import { etcdWriters } from '../../bench/peers/etcd-workloads.ts';
 import { closedLoop } from '../../bench/peers/load.ts';
-import { Counters, etcdWriters } from '../../bench/peers/workloads.ts';
+import { Counters } from '../../bench/peers/workloads.ts';
 
 it('bench:peers counts failed gRPC calls, and notices a lost or doubled write', async () => {
   const stored = new Map<string, number>();
