@@ -14,8 +14,8 @@ const MODULES = ['machines.ts', '../../test/support/hostile.ts'].map((file) =>
   join(import.meta.dirname, file),
 );
 const DATABASE_LATENCY_MS = 20;
-/** Each outage outlasts a lease and an election timeout. */
-const OUTAGES = { count: 6, ms: 4000, pauseMs: 3000 } as const;
+/** Each outage outlasts a lease and an election timeout. Open work starts again in each pause. */
+const OUTAGES = { count: 6, ms: 4000, pauseMs: 6000 } as const;
 
 export type Fault = readonly [name: string, inject: () => Promise<void>];
 type Database = { readonly server: PostgresServer; readonly link: DatabaseProxy };

@@ -12,7 +12,11 @@ type Definition = {
 
 /** What operators can do to one actor or to many. `help` describes it, and `done` precedes the actors in a report. */
 export const REPAIRS = {
-  retry: { canGrow: true, done: 'retried', help: 'let a suspended actor continue' },
+  retry: {
+    canGrow: true,
+    done: 'retried',
+    help: 'let a suspended actor continue, and deliver dead letters again',
+  },
   pause: { canGrow: false, done: 'paused', help: 'stop an actor: it refuses events, and its work waits' },
   resume: { canGrow: true, done: 'resumed', help: 'let a paused or suspended actor continue' },
   replace: {

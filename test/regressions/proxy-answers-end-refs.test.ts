@@ -64,6 +64,10 @@ it('a redirect does not turn an event into a successful read', async () => {
   );
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
-  const client = connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`, { deadlineMs: 500 });
-  await expect(client.actor('listener', 'a').send({ type: 'HEAR', number: 1 })).rejects.toThrow('no success');
+  const { port } = proxy.address() as AddressInfo;
+  const client = connect(`http://127.0.0.1:${port}`, { deadlineMs: 60_000, timeoutMs: 30_000 });
+  // The second request shows that the client did not take the first one for a success.
+  proxy.once('request', () => proxy.once('request', () => client.close()));
+  const sent = client.actor('listener', 'a').send({ type: 'HEAR', number: 1 });
+  await expect(sent).rejects.toMatchObject({ status: 301, applied: 'unknown' });
 });

@@ -48,6 +48,7 @@ describe.skipIf(!hasPostgres)('the tables', () => {
       await before.create('register', 'r');
       await before.delete('register', 'r');
       await before.stop();
+      await old.sql("select setval('actorum.outbox_position', 1000)");
       await send(old, 0);
 
       await (await old.dump('actorum'))('--schema-only', next);
