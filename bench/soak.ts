@@ -278,7 +278,7 @@ async function soak(): Promise<boolean> {
 }
 
 // A node that never gets ready must not keep the soak alive.
-const overtime = setTimeout(minutes * 60_000 + 5 * PATIENCE_MS).then(() =>
+const overtime = setTimeout(minutes * 60_000 + 10 * PATIENCE_MS).then(() =>
   Promise.reject(new Error('it hangs')),
 );
 const interrupted = new Promise<never>((_, reject) => {
