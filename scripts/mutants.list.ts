@@ -258,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/gossip/conflict-store-replica.ts',
     search: 'const { incarnationId, isServed } = options.store;',
     replace:
-      'const { isServed } = options.store, incarnationId = counters.life ?? options.store.incarnationId;',
+      'const { isServed } = options.store, incarnationId = counters.life ?? options.store.incarnationId; this.#hasWritten = counters.life !== null;',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
     title: 'keeps its promises under an operator',
   },
