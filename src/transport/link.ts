@@ -5,6 +5,9 @@ import type { Lane } from './handshake.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 
+/** Precedes the reason that another node has given for refusing a connection. */
+export const REFUSED = 'it refused: ';
+
 /** What a link needs of the transport. */
 export type LinkHost = {
   readonly timers: NamedTimers;
@@ -163,7 +166,7 @@ export class Link {
   #hear(connection: Connection, word: string, value: unknown): void {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
-      this.#reason = `it refused: ${typeof value === 'string' ? value : 'it gave no reason'}`;
+      this.#reason = REFUSED + (typeof value === 'string' ? value : 'it gave no reason');
     } else if (this.#state !== 'handshake') {
       this.#host.onWord(word, value);
     } else {

@@ -8,6 +8,8 @@ export type PeerState = {
   /** Where this node sends its messages; null if it does not know. */
   readonly address: string | null;
   readonly isConnected: boolean;
+  /** The reason that it gave, if it has refused the latest connection. */
+  readonly refusal?: string | undefined;
   /** The length of the messages that wait to be sent. */
   readonly waitingBytes: number;
   /** Messages since the start. */

@@ -4,7 +4,7 @@ import { randomId } from '../host/entropy.ts';
 import { AddressBook } from './address-book.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import { type Handshake, handshake, type Lane, readAddresses, readHandshake } from './handshake.ts';
-import { Link } from './link.ts';
+import { Link, REFUSED } from './link.ts';
 import {
   type Addresses,
   LARGE_BYTES,
@@ -52,6 +52,7 @@ type Peer = {
   /** Since when it cannot be reached; null if it can. */
   downSinceMs: number | null;
   hasWarned: boolean;
+  refusal?: string | undefined;
 };
 
 /** How long a node may be away before the log says so: longer than a restart takes. */
@@ -133,12 +134,14 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   function reached(name: string, peer: Peer): void {
     onInfo(`connected to ${name} at ${book.of(name)}`);
     peer.downSinceMs = null;
+    peer.refusal = undefined;
     peer.hasWarned = false;
   }
 
   function missed(name: string, peer: Peer, reason: string | null, needsHelp: boolean): void {
     if (peer.downSinceMs === null) onInfo(`lost the connection to ${name}: ${reason ?? 'it has closed it'}`);
     peer.downSinceMs ??= monotonicMs();
+    peer.refusal = reason?.startsWith(REFUSED) ? reason.slice(REFUSED.length) : undefined;
     const isLong = monotonicMs() - peer.downSinceMs >= WARN_AFTER_MS;
     if (!isMember(name) || (!needsHelp && (peer.hasWarned || !isLong))) return;
     peer.hasWarned = true;
@@ -311,11 +314,11 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
 function stateOf(
   id: string,
   address: string | null,
-  { main, large, sent, received, dropped, heardMs }: Peer,
+  { main, large, sent, received, dropped, heardMs, refusal }: Peer,
 ): PeerState {
   const waitingBytes = main.waitingBytes + large.waitingBytes;
   const silentMs = heardMs === null ? null : monotonicMs() - heardMs;
-  return { id, address, isConnected: main.isOpen, waitingBytes, sent, received, dropped, silentMs };
+  return { id, address, isConnected: main.isOpen, refusal, waitingBytes, sent, received, dropped, silentMs };
 }
 
 /**

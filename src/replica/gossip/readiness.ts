@@ -18,6 +18,8 @@ export type Readiness =
   | { readonly state: 'waiting'; readonly peers: readonly string[] }
   /** These peers, a majority, belong to another cluster than the node's directory. */
   | { readonly state: 'foreign'; readonly peers: readonly string[] }
+  /** The node has not met its cluster, and a peer refuses its connections, for example because of another mode. */
+  | { readonly state: 'refused'; readonly reason: string }
   /** The node was removed, or has not been added yet. */
   | { readonly state: 'outside' };
 

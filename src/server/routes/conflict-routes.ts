@@ -23,7 +23,7 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
 
 const PREFIX = '/kv/';
-/** The longest time that a read waits for a node to meet its peers. */
+/** The longest time that a request waits for a node to meet its peers. */
 const MEETING_MS = 1500;
 
 const NO_CONDITIONS =
@@ -53,8 +53,8 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const { prefix = '' } = parseQuery(request, isList ? QUERIES.conflictKeys : []);
       const key = isList ? prefix : parseKey(request, PREFIX);
       await routes.bindHook(request)?.({ action, key });
-      if (action !== 'kv.write' && isMeeting(node.readiness))
-        await node.waitFor((now) => !isMeeting(now), MEETING_MS);
+      const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
+      if (needsPeers && isMeeting(node.readiness)) await node.waitFor((now) => !isMeeting(now), MEETING_MS);
       checkMembership(node);
       return handle(node, key, request, reply);
     };
@@ -80,7 +80,8 @@ function isMeeting(readiness: Readiness): boolean {
 /** Throws an `HttpError` 503 if the node knows that it is outside its cluster, where its data would stay stale. */
 function checkMembership(node: ConflictNode): void {
   const { state } = node.readiness;
-  if (state === 'outside' || state === 'foreign') throw unavailable(`${node.obstacle}`);
+  if (state === 'outside' || state === 'foreign' || state === 'refused')
+    throw unavailable(`${node.obstacle}`);
 }
 
 /** Throws an `HttpError` 503 while the node copies keys from a peer. The client can ask that peer for a missing key. */

@@ -116,7 +116,8 @@ export class ConflictNode {
     listen(replica.changes, (item) => {
       if (item.kind === this.mode) this.#index(item.name, !isTombstone(item));
     });
-    if (restored?.counters.mode === undefined) this.#writeLabel(storage, { mode: this.mode, clusterName });
+    if (restored?.counters.mode === undefined || replica.size === 0)
+      this.#writeLabel(storage, { mode: this.mode, clusterName });
     this.notices = this.#streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
     listen(replica.failures, ({ text }) => {
@@ -136,7 +137,7 @@ export class ConflictNode {
     this.#reportProgress(null);
   }
 
-  /** Records the options in a directory that has none: a new one, or one of `actorum node`. */
+  /** Records the options in a directory without keys, or in one of `actorum node`. */
   #writeLabel({ disk }: OpenedDisk, label: Label): void {
     const other = label.mode === 'lww' ? 'vv' : 'lww';
     if (this.#replica.names(other).next().done) disk.write({ type: 'store', changes: [], counters: label });
@@ -166,7 +167,13 @@ export class ConflictNode {
     return this.#replica.metadata.members;
   }
 
+  get hasMetCluster(): boolean {
+    return this.#replica.metadata.value.id !== null;
+  }
+
   get readiness(): Readiness {
+    const reason = this.hasMetCluster ? undefined : this.peers().find(({ refusal }) => refusal)?.refusal;
+    if (reason !== undefined) return { state: 'refused', reason };
     const { readiness } = this.#replica;
     // The replica notices at the end of a turn that its wait for a peer is over.
     if (readiness.state === 'syncing') this.#endTurnSoon();
@@ -191,6 +198,8 @@ export class ConflictNode {
         return `${id} started without data, and cannot reach ${readiness.peers.join(', ')}. It needs one member that has the data, or all members of a new cluster`;
       case 'foreign':
         return `the directory of ${id} belongs to another cluster than ${readiness.peers.join(', ')}; give the node its own directory or an empty one`;
+      case 'refused':
+        return `a peer refuses ${id}: ${readiness.reason}. Start all nodes with the same options`;
       case 'outside':
         return `${id} is not a member of the cluster ${this.nodes.join(', ')}; stop it, or run "actorum admin add ${id} --via URL" with the URL of a member`;
     }
@@ -213,7 +222,7 @@ export class ConflictNode {
   changeMembers(add: readonly string[], remove: readonly string[]): string | null {
     const { metadata } = this.#replica;
     const isRunning = (name: string) => name === this.id || this.#isConnected(name);
-    if (metadata.value.id === null) return `${this.id} has not met its cluster yet; ask another member`;
+    if (!this.hasMetCluster) return `${this.id} has not met its cluster yet; ask another member`;
     for (const name of add) {
       if (this.nodes.includes(name) || isRunning(name)) continue;
       return `${name} is not connected to ${this.id}; start it first, with itself and all members in --cluster`;

@@ -31,14 +31,20 @@ const POLL_MS = 20;
  * Checks that a directory fits the options of a starting node, and belongs to the cluster of the peers that answer.
  * @throws StorageError if it does not
  */
-export async function checkDirectory({ identity, counters }: Superblock, node: StartingNode): Promise<void> {
+export async function checkDirectory(
+  { identity, counters, store }: Superblock,
+  node: StartingNode,
+): Promise<void> {
   if (identity.node !== node.id) {
     const fault = `the directory belongs to node ${identity.node}, and this is node ${node.id}`;
     throw new StorageError('identity', fault, 'give each node its own directory');
   }
   const stored = counters as Partial<Label & StoreCounters>;
+  const { cluster = null } = stored;
+  // A first start with wrong options must not bind the directory to them.
+  const isUnused = cluster === null && store.count === 0;
   for (const field of ['mode', 'clusterName'] as const) {
-    if (stored[field] === undefined || stored[field] === node[field]) continue;
+    if (isUnused || stored[field] === undefined || stored[field] === node[field]) continue;
     const option = node.formatOption(field);
     throw new StorageError(
       'identity',
@@ -46,7 +52,6 @@ export async function checkDirectory({ identity, counters }: Superblock, node: S
       `start it with ${option} ${stored[field]}, or give it another directory`,
     );
   }
-  const { cluster = null } = stored;
   checkMembers(identity.cluster, cluster, node);
   if (cluster !== null) await checkClusterId(cluster, node);
 }

@@ -279,6 +279,22 @@ describe('maintenance', () => {
     }
   });
 
+  it('acknowledges nothing at a replacement with the wrong mode, which can be corrected', async () => {
+    const [n1, { options, stop }] = await startPair();
+    await ask(n1, 'PUT /kv/k', 'a');
+    await stop();
+    rmSync(options.dataDir, { recursive: true });
+    const wrong = await startConflictNode({ ...options, mode: undefined });
+    await expect.poll(async () => (await ask(wrong, 'GET /ready')).body.text, PATIENT).toContain('mode vv');
+    expect((await ask(wrong, 'PUT /kv/k', 'b')).status).toBe(503);
+    await wrong.stop();
+    const corrected = await startConflictNode(options);
+    await awaitReady(corrected);
+    expect(await readValues(corrected, 'k')).toEqual(['a']);
+    await corrected.stop();
+    await startConflictNode(options);
+  });
+
   it('warns if a node stops with writes that no peer has confirmed', async () => {
     const log = captureLog();
     const [n1, n2] = await startPair({ logLevel: 'warn' });
