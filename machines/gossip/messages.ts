@@ -31,6 +31,9 @@ export type Metadata = {
   readonly lineage: Lineage;
 };
 
+/** Consecutive events of one node: those that the clock `to` includes, and the clock `from` does not. */
+export type Span = { readonly from: VersionVector; readonly to: VersionVector };
+
 /** The state of a node as a whole. */
 export type Summary = {
   /** The events that it has merged (src/replica/gossip/node-clock.ts). */
@@ -84,8 +87,8 @@ export type GossipMessage = LinkFields &
   /** With epoch 0, it only asks for the hello of the receiver. */
   (
     | { readonly type: 'gossip.hello'; readonly metadata: Metadata }
-    /** What has changed at the sender in its last turn. */
-    | { readonly type: 'gossip.push'; readonly items: readonly Item[] }
+    /** What has changed at the sender in its last turn. With `span`, the items include all events in it. */
+    | { readonly type: 'gossip.push'; readonly items: readonly Item[]; readonly span?: Span }
     /** A question of the node that has started the round. The first one has step 0. */
     | ({ readonly type: 'gossip.compare'; readonly round: number; readonly step: number } & Findings)
     /** The answer to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */

@@ -68,7 +68,7 @@ const RANGE = /^[0-9a-f]{0,8}$/;
 /** Checks the fields of each type, except for those of `LinkFields`. */
 const SHAPES: { readonly [T in GossipType]: (body: Fields) => boolean } = {
   'gossip.hello': (body) => isMetadata(body.metadata),
-  'gossip.push': (body) => isListOf(body.items, isItem),
+  'gossip.push': (body) => isListOf(body.items, isItem) && (body.span === undefined || isSpan(body.span)),
   'gossip.compare': isStep,
   'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount) && isSummary(body.summary),
   'gossip.synced': (body) => isListOf(body.clock, isEvent),
@@ -98,6 +98,10 @@ function isMetadata(value: unknown): boolean {
     isFields(lineage) &&
     Object.values(lineage).every(isEvent)
   );
+}
+
+function isSpan(value: unknown): boolean {
+  return isFields(value) && isListOf(value.from, isEvent) && isListOf(value.to, isEvent);
 }
 
 function isSummary(value: unknown): boolean {

@@ -33,6 +33,8 @@ export type ClusterOptions = {
   readonly graceMs?: number;
   /** The longest duration of a sync. Without it, nodes have no disk, and restart empty. */
   readonly syncMs?: number | null;
+  /** If true, only n1 runs at first, as a cluster of its own to which the others can be added. */
+  readonly grows?: boolean;
 };
 
 /** A sent message, with its body as text. */
@@ -69,10 +71,10 @@ export class ReplicaCluster {
   #outcome: ClientOutcome | null = null;
 
   constructor(options: ClusterOptions) {
-    this.#options = { intervalMs: 100, graceMs: 3_600_000, syncMs: null, ...options };
+    this.#options = { intervalMs: 100, graceMs: 3_600_000, syncMs: null, grows: false, ...options };
     this.#prng = new Prng(options.seed);
     this.names = Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
-    for (const name of this.names) this.start(name);
+    for (const name of options.grows ? ['n1'] : this.names) this.start(name);
   }
 
   replica(name: string): ConflictStoreReplica {
@@ -111,7 +113,7 @@ export class ReplicaCluster {
     listen(streams.notices, ({ text }) => void this.notices.push(text));
     const replica = new ConflictStoreReplica(
       name,
-      this.names,
+      this.#options.grows && name === 'n1' ? [name] : this.names,
       {
         nowMs: () => this.schedule.nowMs,
         wallMs: () => START_MS + this.schedule.nowMs + (this.offsetsMs.get(name) ?? 0),
@@ -123,6 +125,7 @@ export class ReplicaCluster {
         workload: 'lww-kv',
         store: {
           mode: 'lww',
+          isServed: this.#options.grows,
           incarnationId: `life${this.#incarnation(name)}`,
           gossipIntervalMs: this.#options.intervalMs,
           tombstoneGraceMs: this.#options.graceMs,

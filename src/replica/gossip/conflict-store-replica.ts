@@ -1,4 +1,4 @@
-import { countOf, type VectorEntry } from '../../../machines/clocks/version-vector.ts';
+import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import type { Metadata, Summary } from '../../../machines/gossip/messages.ts';
@@ -58,9 +58,12 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     this.#incarnationId = incarnationId;
     this.#timestamps = new Timestamps(counters);
     const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
+    let from: VersionVector = this.#parent === null ? [] : [this.#parent];
     const keepFloor = (floor: number) => {
       this.journal?.count('floor', floor);
-      if (this.#tracksEvents) this.gossip.clock.advance([[`${id}@${incarnationId}`, floor]]);
+      const to: VersionVector = [[`${id}@${incarnationId}`, floor]];
+      if (this.#tracksEvents) this.gossip.noteEvent({ from, to });
+      from = to;
     };
     this.#registers = new ConflictRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
     this.#deleted = new DeletedWrites(this.gossip, this.#timestamps, ports.timers, (text) =>
@@ -148,14 +151,19 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     this.resync();
   }
 
+  /** The position from which this incarnation continues; null if its directory has issued no event. */
+  get #parent(): VectorEntry | null {
+    const { life, floor } = this.counters;
+    return life === null || floor === 0 ? null : [`${this.#id}@${life}`, floor];
+  }
+
   /** Adds this incarnation to the lineage, before its first event. A start without writes leaves no record. */
   #beginWriting(): void {
     if (this.#hasWritten || !this.#tracksEvents) return;
     this.#hasWritten = true;
-    const { life, floor } = this.counters;
     this.journal?.count('life', this.#incarnationId);
-    if (life === null || floor === 0) return;
-    this.metadata.addIncarnation(`${this.#id}@${this.#incarnationId}`, [`${this.#id}@${life}`, floor]);
+    if (this.#parent !== null)
+      this.metadata.addIncarnation(`${this.#id}@${this.#incarnationId}`, this.#parent);
   }
 
   /** Returns a key's last-writer-wins entry, or null if it has none. The entry may not be durable yet. */

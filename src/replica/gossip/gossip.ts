@@ -8,6 +8,7 @@ import type {
   GossipMessage,
   MessageOf,
   Metadata,
+  Span,
   Summary,
 } from '../../../machines/gossip/messages.ts';
 import { type Json, sameJson } from '../../../machines/json.ts';
@@ -85,6 +86,8 @@ type Peer = {
   mergedDigest: string | null;
   /** When its latest message was accepted; null before the first. */
   heardMs: number | null;
+  /** Its latest events that have arrived in pushes without a gap. */
+  pushed: Span | null;
   /** The sync that is under way. */
   sync: Sync | null;
   /** Whether this node needs a complete sync as soon as possible. */
@@ -118,6 +121,8 @@ export class Gossip {
   readonly #changed = new Map<string, Item>();
   /** How many items of peers this node has corrected with `spread`. */
   #corrections = 0;
+  /** The latest events of this node whose items are all in `#changed`. */
+  #issued: Span | null = null;
   #epoch: number;
   /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
   #isMerging = false;
@@ -217,6 +222,7 @@ export class Gossip {
       view: [],
       mergedDigest: null,
       heardMs: null,
+      pushed: null,
       sync: null,
       isUrgent: false,
       synced: null,
@@ -266,6 +272,14 @@ export class Gossip {
     return isOwn;
   }
 
+  /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
+  noteEvent({ from, to }: Span): void {
+    this.clock.advance(to);
+    // The changes of a merge are not pushed, nor are those of a node without peers.
+    const isPushed = !this.#isMerging && this.#peers.size > 0;
+    this.#issued = isPushed ? { from: this.#issued?.from ?? from, to } : null;
+  }
+
   /** Pushes an item that a merge has changed, as if the change were this node's own. */
   spread(id: string): void {
     this.#corrections += 1;
@@ -277,10 +291,13 @@ export class Gossip {
     if (this.#changed.size === 0) return;
     const chunks = this.#chunks(this.#changed);
     this.#changed.clear();
+    // One of several messages may be lost.
+    if (chunks.length > 1) this.#issued = null;
     for (const peer of this.#peers.values()) {
       if (!this.#replicatesTo(peer)) continue;
       for (const items of chunks) peer.actor.inbox.next({ type: 'items.changed', items });
     }
+    this.#issued = null;
   }
 
   /** Sends CRDT items to one peer, even if this node has not heard from that peer yet. */
@@ -381,6 +398,7 @@ export class Gossip {
         return this.clock.advance(message.clock);
       case 'gossip.push':
         this.#merge(message);
+        if (message.span !== undefined) this.#takeSpan(peer, message.span);
         return;
       case 'gossip.compare': {
         const { round, step } = message;
@@ -397,6 +415,14 @@ export class Gossip {
       case 'gossip.told':
         return this.#tombstones.outbox(peer.name).acknowledge(message.number, message.refused);
     }
+  }
+
+  /** After a gap, the clock waits until a sync has closed it. */
+  #takeSpan(peer: Peer, span: Span): void {
+    const { pushed } = peer;
+    const isNext = pushed !== null && sameJson(pushed.to, span.from);
+    peer.pushed = isNext ? { from: pushed.from, to: span.to } : span;
+    if (this.clock.covers(this.clock.vector, peer.pushed.from)) this.clock.advance(span.to);
   }
 
   #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
@@ -471,7 +497,11 @@ export class Gossip {
         if (this.metadata.members.includes(peer.name)) this.#greet(peer);
         return;
       case 'push':
-        return this.#send(peer, { type: 'gossip.push', items: effect.items });
+        return this.#send(peer, {
+          type: 'gossip.push',
+          items: effect.items,
+          ...(this.#issued && { span: this.#issued }),
+        });
       case 'open':
         return this.#openRound(peer, effect.round);
       case 'ended':

@@ -154,7 +154,7 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
     this.#forget([...this.#unreplicated]);
   }
 
-  /** In mode lww, a last write of a lost disk may return after its deletion, with a warning (decision 0070). */
+  /** In mode lww, a last write of a lost disk may return after its deletion, with a warning (decision 0066). */
   #excuseReturnedWrites(): void {
     const replica = this.survivors[0]?.node?.storeReplica;
     const isUndone = ({ key, ts }: Acknowledged) => {

@@ -9,8 +9,8 @@ import { ReplicaCluster } from '../../support/replica-cluster.ts';
 class Operated extends ReplicaCluster {
   readonly #mode: Mode;
 
-  constructor(mode: Mode, nodes = 3) {
-    super({ nodes, seed: 1, syncMs: 2, graceMs: 200 });
+  constructor(mode: Mode, nodes = 3, grows = false) {
+    super({ nodes, grows, seed: 1, syncMs: 2, graceMs: 200 });
     this.#mode = mode;
     this.run(1500);
   }
@@ -257,8 +257,9 @@ it('keeps a version of an earlier start beside a blind write', () => {
 
 it.each(MODES)('drops tombstones without a removed node, which can still return (%s)', (mode) => {
   const cluster = new Operated(mode);
+  // The peers get the write in a push, and no sync follows.
   cluster.change('n3', 'deleted', 'a');
-  cluster.run(500);
+  cluster.run(3);
   cluster.cutOff('n3');
   cluster.change('n3', 'unreplicated', 'b');
   cluster.crash('n3');
@@ -295,4 +296,27 @@ it('exchanges no keys with a directory of another cluster', () => {
   expect(cluster.names.map((node) => cluster.state(node))).toEqual(['ready', 'ready', 'foreign']);
   expect(cluster.values('foreign')).toEqual([[], [], ['a']]);
   expect(cluster.values('own')).toEqual([['b'], ['b'], []]);
+});
+
+it('does not take a write for deleted because a later push has arrived', () => {
+  const cluster = new Operated('vv');
+  cluster.cutOff('n1');
+  cluster.change('n1', 'missed', 'a');
+  cluster.run(10);
+  cluster.cut.clear();
+  cluster.change('n1', 'pushed', 'b');
+  cluster.run(2000);
+  expect(cluster.values('missed')).toEqual(everywhere('a'));
+});
+
+it('keeps the keys of a single node, if a push reaches its first peer before the sync', () => {
+  const cluster = new Operated('vv', 2, true);
+  cluster.networkFaults = { ...cluster.networkFaults, delayMs: [10, 10] };
+  cluster.change('n1', 'old', 'a');
+  cluster.start('n2');
+  cluster.run(1000);
+  cluster.replica('n1').metadata.setMember('n2', true);
+  cluster.change('n1', 'new', 'b');
+  cluster.run(3000);
+  expect(cluster.values('old')).toEqual([['a'], ['a']]);
 });

@@ -42,7 +42,7 @@ describe('a simulated cluster keeps every property', () => {
       'kill@0.1,partition:one-way@1,duplicate:0.2,reorder:0.2,bad-link:lossy@0.5,io-error:sync@0.3,clock-skew:20@1,' +
         'lost-disk:old-copy@0.5',
     );
-    const options = { ...drawOptions(242), nemesis };
+    const options = { ...drawOptions(242), nemesis, seconds: 20 };
     const { failure, stats } = simulate(options);
     expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
     expect(stats.faults['lost-disk']).toBeGreaterThan(0);
