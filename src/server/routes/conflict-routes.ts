@@ -84,10 +84,12 @@ function checkMembership(node: ConflictNode): void {
     throw unavailable(`${node.obstacle}`);
 }
 
-/** Throws an `HttpError` 503 while the node copies keys from a peer. The client can ask that peer for a missing key. */
+/** Throws an `HttpError` 503 if the node knows that it may lack keys of its peers. The client can ask one of those. */
 function checkCompleteness(node: ConflictNode): void {
   const { readiness } = node;
-  if (readiness.state === 'syncing' && readiness.total > 0) throw unavailable(`${node.obstacle}`);
+  const isCopying = readiness.state === 'syncing' && readiness.total > 0;
+  const isInterrupted = readiness.state === 'waiting' && node.hasMetCluster;
+  if (isCopying || isInterrupted) throw unavailable(`${node.obstacle}`);
 }
 
 /** Throws an `HttpError` 400 if the request has a header that this store or mode would otherwise silently ignore. */

@@ -7,6 +7,8 @@ import { adminCommand } from '../../../src/cli/admin.ts';
 import { readServeOptions } from '../../../src/cli/serve.ts';
 import { requestJson } from '../../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
+import { directoryStorage } from '../../../src/replica/open-disk.ts';
+import type { OpenedDisk } from '../../../src/replica/replica.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { isInstalled } from '../../support/programs.ts';
@@ -293,6 +295,19 @@ describe('maintenance', () => {
     expect(await readValues(corrected, 'k')).toEqual(['a']);
     await corrected.stop();
     await startConflictNode(options);
+  });
+
+  it('denies no key after its refill was interrupted', async () => {
+    const [n1, n2] = await startPair();
+    await Promise.all([n1.stop(), n2.stop()]);
+    const storage = await directoryStorage(n2.options.dataDir, 'lww-kv', () => {});
+    const { disk } = (await new Promise((opened) => storage.open('n2', ['n1', 'n2'], opened))) as OpenedDisk;
+    disk.write({ type: 'store', changes: [], counters: { isFilled: false } });
+    await storage.close();
+    const node = await startConflictNode(n2.options);
+    for (const path of ['/ready', '/kv', '/kv/k']) expect((await ask(node, `GET ${path}`)).status).toBe(503);
+    await ask(node, 'PUT /kv/k', 'a');
+    expect(await readValues(node, 'k')).toEqual(['a']);
   });
 
   it('warns if a node stops with writes that no peer has confirmed', async () => {
