@@ -1,6 +1,14 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { assign, enqueueActions, fromCallback, fromPromise, sendTo, setup } from 'xstate';
+import {
+  type AnyStateMachine,
+  assign,
+  enqueueActions,
+  fromCallback,
+  fromPromise,
+  sendTo,
+  setup,
+} from 'xstate';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { MemoryOwner } from '../actors/memory-owner.ts';
 import { ownNodes } from '../server/own-nodes.ts';
@@ -86,6 +94,68 @@ it('after a restore, only the same work shares a key', async () => {
   expect(await pay('bob', 'eve')).toMatchObject([bob, { input: 'eve' }]);
   expect(await pay('bob')).toEqual(nextDay);
   expect(keys().size).toBe(5);
+});
+
+/** Lets two days pass with each list in turn, and restores the new actor before each. */
+async function runFromBackup(machine: AnyStateMachine, ...lists: string[][]): Promise<void> {
+  const owner = new MemoryOwner([machine]);
+  await owner.create('job/j');
+  const [backup, { wallMs }] = [new Map(owner.rows), owner];
+  for (const list of lists) {
+    for (const [name, row] of backup) owner.rows.set(name, row);
+    owner.wallMs = wallMs;
+    await owner.failover();
+    await owner.send('job/j', { type: 'SET', list });
+    await owner.advance(DAY_MS);
+    await owner.advance(DAY_MS);
+  }
+}
+
+it('different logics that are spawned without a name share no key', async () => {
+  const [charge, refund] = [createService(), createService()];
+  const job = setup({ actors: { charge: charge.call, refund: refund.call } }).createMachine({
+    id: 'job',
+    context: { list: [] as string[] },
+    on: { SET: { actions: assign({ list: ({ event }) => event.list }) } },
+    after: {
+      [DAY_MS]: {
+        actions: enqueueActions(({ context, enqueue }) =>
+          enqueue.spawnChild(context.list.includes('cancelled') ? refund.call : charge.call, { input: 5 }),
+        ),
+      },
+    },
+  });
+  await runFromBackup(job, ['cancelled'], []);
+  expect(new Set([...charge.keys(), ...refund.keys()]).size).toBe(2);
+});
+
+it('the work of a child without an id keeps its key if the child has other siblings', async () => {
+  const { calls, call, keys } = createService();
+  const payment = setup({ actors: { call } }).createMachine({
+    context: ({ input }) => ({ payee: input }),
+    initial: 'waiting',
+    states: {
+      waiting: { after: { [DAY_MS]: 'paying' } },
+      paying: {
+        invoke: { src: 'call', input: ({ context }: { context: { payee?: unknown } }) => context.payee },
+      },
+    },
+  });
+  const job = setup({ actors: { payment } }).createMachine({
+    id: 'job',
+    context: { list: [] as string[] },
+    on: { SET: { actions: assign({ list: ({ event }) => event.list }) } },
+    after: {
+      [DAY_MS]: {
+        actions: enqueueActions(({ context, enqueue }) => {
+          for (const input of context.list) enqueue.spawnChild('payment', { input });
+        }),
+      },
+    },
+  });
+  await runFromBackup(job, ['ann', 'bob'], ['bob']);
+  expect(calls.map(({ input }) => input)).toEqual(['ann', 'bob', 'bob']);
+  expect(keys().size).toBe(2);
 });
 
 it('equal events of a callback start different work, also after a failover', async () => {

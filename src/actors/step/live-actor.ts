@@ -411,7 +411,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   #deriveChildKey(child: Actor): string | undefined {
     if (this.#derivedKeys === null) return undefined;
     const id = xstate.lacksId(child) ? 'x' : child.id;
-    const src = typeof child.src === 'string' ? child.src : null;
+    const src =
+      typeof child.src === 'string' ? child.src : this.types.findSrc(this.machineAbove(child), child.logic);
     const work = ['child', stableIdOf(xstate.parentOf(child) as Actor), id, src, this.#encodeInput(child)];
     return `${this.name}/${id}/${this.#derivedKeys.create(work)}`;
   }
@@ -444,7 +445,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 }
 
-/** Returns an actor's id for a derived key. A generated id is left out, because it depends on earlier steps. */
-function stableIdOf({ id }: Actor): string | null {
-  return /^x:\d+$/.test(id) ? null : id;
+/** Returns an actor's id for a derived key. A generated id depends on earlier steps, so the actor's key replaces it. */
+function stableIdOf({ id, sessionId }: Actor): string {
+  return /^x:\d+$/.test(id) ? sessionId : id;
 }
