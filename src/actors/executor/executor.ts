@@ -271,15 +271,16 @@ export class Executor {
 
   #recover(loss: Loss): void {
     const { ending } = loss;
-    const culprit = ending.isCertain ? ending.suspect : null;
+    const { suspect, isCertain, reason: failure } = ending;
+    const culprit = isCertain ? suspect : null;
     this.restarts += 1;
     this.#commands = [];
     const frames = innerFrames(ending.stack, 3);
     const where = frames.length === 0 ? '' : `, ${frames.join(' ')}`;
     const text = `the executor restarts${describeCulprit(culprit)}: ${ending.reason}${where}`;
     emit(this.notices, { kind: 'executor', text });
-    if (typeof culprit === 'object' && culprit?.actor === '')
-      this.#return(culprit.id, { failure: ending.reason });
+    if (typeof suspect === 'object' && suspect?.actor === '')
+      this.#return(suspect.id, isCertain ? { failure } : { failure, isLost: true, isSuspect: true });
     // If no actor is to blame, a pending call may have caused the crash. Fail all calls instead of resending them.
     if (culprit === null || culprit === 'module') this.#failCalls('the executor has restarted');
     this.#owner?.receive(loss);

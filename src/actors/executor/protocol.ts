@@ -116,10 +116,14 @@ export type ActorReport =
       readonly retriedError?: string;
     };
 
-/** The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed. */
+/**
+ * The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed.
+ * `isSuspect` means that it has died while it ran this call.
+ */
 export type Returned<T> =
   | { readonly value: T; readonly failure?: undefined }
-  | { readonly failure: string; readonly isLost?: true };
+  | { readonly failure: string; readonly isLost?: undefined }
+  | { readonly failure: string; readonly isLost: true; readonly isSuspect?: true };
 
 export type Report =
   | ActorReport

@@ -21,6 +21,8 @@ const MAX_PROBLEM_LENGTH = 2000;
 export class ExternalValidator {
   readonly #host: OwnerHost;
   readonly #results = new WeakMap<OutboxMessage, Checked>();
+  /** The messages in whose schema an executor has died once. A second death rejects them, or it would repeat forever. */
+  readonly #suspects = new WeakSet<OutboxMessage>();
   /** The names of the timeout timers of the pending validation calls. */
   readonly #timers = new Set<string>();
 
@@ -82,8 +84,11 @@ export class ExternalValidator {
     const call: ValidateCall = { type, id, field: 'event', text: message.event };
     executor.call<Validation>('validate', call, (returned) => {
       if (!this.#timers.has(name)) return;
-      if (returned.failure !== undefined && returned.isLost) timers.set(name, RETRY_MS, () => end());
-      else end(toChecked(returned, message.event));
+      const isLost = returned.failure !== undefined && returned.isLost;
+      if (!isLost || (returned.isSuspect && this.#suspects.has(message)))
+        return end(toChecked(returned, message.event));
+      if (returned.isSuspect) this.#suspects.add(message);
+      timers.set(name, RETRY_MS, () => end());
     });
   }
 }

@@ -1,6 +1,5 @@
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
-import type {} from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { createMachine, fromCallback, fromPromise } from 'xstate';
-import type { Ending } from '../../../machines/durable/executor.machine.ts';
+import { createMachine, fromCallback, fromPromise, setup } from 'xstate';
+import type { Ending, Task } from '../../../machines/durable/executor.machine.ts';
 import { InProcessExecutor } from '../../../src/actors/executor/in-process.ts';
+import { NO_SANDBOX } from '../../../src/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 
 type Job = { readonly size: number; readonly ms: number; readonly isCallback?: boolean };
@@ -129,4 +130,33 @@ it.each([
   nowMs = silentMs;
   executor.detach();
   expect(executor.mayHaveEndedOwner).toBe(isSuspected);
+});
+
+it.each([
+  { fate: 'is delivered after one crash', maxCrashes: 1, crashes: 1, kept: [] },
+  { fate: 'becomes a dead letter after two crashes', maxCrashes: 9, crashes: 2, kept: [true] },
+])('an event from SQL $fate in its schema', async ({ maxCrashes, ...expected }) => {
+  let crashes = 0;
+  let suspect: Task | null = null;
+  const validate = (value: unknown) => {
+    if (crashes === maxCrashes) return { value };
+    crashes += 1;
+    owner.endExecutor({ suspect, ...FULL_HEAP });
+    return new Promise(() => {});
+  };
+  const schemas = { events: { NOTE: { '~standard': { version: 1, vendor: 'test', validate } } } };
+  const machine = setup({ schemas }).createMachine({ id: 't', on: { NOTE: { actions: () => {} } } });
+  const sandbox: typeof NO_SANDBOX = {
+    ...NO_SANDBOX,
+    as(task, call) {
+      suspect = task;
+      return call();
+    },
+  };
+  const owner: MemoryOwner = new MemoryOwner([machine], { sandbox });
+  owner.outbox.set('m', { id: 'm', from: 'sql/shop', to: 't/a', event: '{"type":"NOTE"}', isExternal: true });
+  owner.crash();
+  await owner.run(5000);
+  const kept = [...owner.outbox.values()].map(({ isUndelivered }) => isUndelivered);
+  expect({ crashes, kept }).toEqual({ crashes: expected.crashes, kept: expected.kept });
 });
