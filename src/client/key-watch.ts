@@ -151,5 +151,5 @@ export class KeyWatch<T> {
 
 /** Only a refusal ends a watch that has begun. A new one would not know which keys the subscriber has. */
 function canListAgain(error: unknown): boolean {
-  return error instanceof RequestFailed && ![400, 401, 403].includes(error.status ?? 0);
+  return error instanceof RequestFailed && (error.status === 410 || error.isTransient);
 }

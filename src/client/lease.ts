@@ -128,7 +128,6 @@ export class Lease {
   }
 }
 
-/** The 404 of a proxy leaves `applied` unknown. */
 function hasEnded(error: unknown): boolean {
-  return error instanceof RequestFailed && error.status === 404 && error.applied === false;
+  return error instanceof RequestFailed && error.status === 404 && !error.isTransient;
 }

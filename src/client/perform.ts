@@ -178,9 +178,10 @@ export async function perform(
   }
   const expired = `no success within ${deadlineMs} ms: ${last?.failure.reason ?? why}`;
   const ended = closed.aborted ? 'the client was closed' : call.signal?.aborted ? 'it was aborted' : expired;
-  const { status, refusal } = last?.failure ?? {};
+  const { status, refusal, isTransient = true } = last?.failure ?? {};
+  const applied = mayBeApplied ? 'unknown' : false;
   throw new RequestFailed(
-    { ...request, applied: mayBeApplied ? 'unknown' : false, status, node: last?.node, attempts, refusal },
+    { ...request, applied, status, isTransient, node: last?.node, attempts, refusal },
     last?.failure.isTransient === false ? last.failure.reason : ended,
     call.signal?.aborted ? { cause: call.signal.reason } : undefined,
   );

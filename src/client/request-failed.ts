@@ -1,4 +1,5 @@
 import { isRequestType } from '../../machines/durable/requests.ts';
+
 /** Why an actor does not take an event. */
 export type Refusal = Partial<Pick<RequestFailed, 'value' | 'takes' | 'issues'>>;
 
@@ -9,7 +10,7 @@ export type Issue = { readonly path: readonly (string | number)[]; readonly mess
 export type FailureDetails = Pick<
   RequestFailed,
   'type' | 'key' | 'applied' | 'status' | 'node' | 'attempts'
-> & { readonly refusal?: Refusal | undefined };
+> & { readonly refusal?: Refusal | undefined; readonly isTransient?: boolean };
 
 /** An operation that failed. `applied` tells whether it may have happened all the same. */
 export class RequestFailed extends Error {
@@ -25,6 +26,8 @@ export class RequestFailed extends Error {
   readonly applied: false | 'unknown';
   /** The HTTP status of the last answer, such as 412 if the key has changed; undefined without an answer. */
   readonly status: number | undefined;
+  /** The operation has ended while it was still being repeated. `status` may then be that of a proxy. */
+  readonly isTransient: boolean;
   /** The URL of the node that got the last attempt; undefined without one. */
   readonly node: string | undefined;
   /** The number of attempts. */
@@ -52,6 +55,7 @@ export class RequestFailed extends Error {
     this.key = key;
     this.applied = applied;
     this.status = details.status;
+    this.isTransient = details.isTransient ?? false;
     this.node = node;
     this.attempts = attempts;
     this.value = details.refusal?.value;

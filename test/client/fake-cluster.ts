@@ -2,11 +2,11 @@ import { vi } from 'vitest';
 import { Prng } from '../../src/util/prng.ts';
 
 /**
- * - `refused`: nothing listens. `busy`: 503, not applied.
+ * - `refused`: nothing listens. `busy`: 503, not applied. `unrouted`: a proxy answers 404.
  * - `lost`: the request never arrives. `late`: it is applied after two seconds, without an answer.
  * - `cut`: it is applied, and the connection breaks before the answer. `unsure`: it is applied, and the answer is 504.
  */
-export type Fault = 'refused' | 'busy' | 'lost' | 'late' | 'cut' | 'unsure';
+export type Fault = 'refused' | 'busy' | 'unrouted' | 'lost' | 'late' | 'cut' | 'unsure';
 export const FAULTS: readonly Fault[] = ['refused', 'busy', 'lost', 'late', 'cut', 'unsure'];
 
 export type Asked = {
@@ -48,6 +48,8 @@ export class FakeCluster {
         throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED', message: 'refused' } });
       case 'busy':
         return refusal(503, 'there is no leader', false);
+      case 'unrouted':
+        return new Response('no route', { status: 404 });
       case 'lost':
         return silence(signal);
       case 'late':

@@ -24,3 +24,13 @@ test('a lease stays alive, and aborts its signal before a TTL has passed since i
   await vi.advanceTimersByTimeAsync(renewedMs + 3999 - performance.now());
   expect(signal.reason.message).toBe('the lease 7 was not renewed within 4000 ms');
 });
+
+test("a proxy's 404 neither ends a lease nor confirms its revocation", async () => {
+  virtualTime();
+  const answers = [Response.json({ id: '7', index: 1 })];
+  const fetch = async () => answers.shift() ?? new Response('no route', { status: 404 });
+  const lease = await settled(connect('http://proxy', { fetch, deadlineMs: 100 }).lease({ ttlMs: 600_000 }));
+  await expect(settled(lease.renew())).rejects.toMatchObject({ status: 404 });
+  expect(lease.signal.aborted).toBe(false);
+  await expect(settled(lease.revoke())).rejects.toMatchObject({ applied: 'unknown' });
+});

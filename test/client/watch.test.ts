@@ -107,7 +107,7 @@ test('a node that no longer has the changes is left for one that has them', asyn
   expect(watched.entries.map(({ value }) => value)).toEqual([1, 2, 3]);
 });
 
-test('after a gap, a watch shows the keys that have changed or gone', async () => {
+test.each(['busy', 'unrouted'] as const)('after a gap, a watch shows what differs (%s)', async (fault) => {
   for (const key of ['a/gone', 'a/changed', 'a/same']) nodes.write(key, 1);
   const [all, one] = [record(client().watch({ prefix: 'a/' })), record(client().watch('a/gone'))];
   await vi.advanceTimersByTimeAsync(100);
@@ -116,7 +116,7 @@ test('after a gap, a watch shows the keys that have changed or gone', async () =
   nodes.write('a/gone', undefined);
   nodes.write('a/changed', 2);
   // The new list fails for longer than its deadline.
-  nodes.faultOf = ({ headers }) => (headers.has('last-event-id') ? undefined : 'busy');
+  nodes.faultOf = ({ headers }) => (headers.has('last-event-id') ? undefined : fault);
   await vi.advanceTimersByTimeAsync(12_000);
   nodes.faultOf = () => undefined;
   await vi.advanceTimersByTimeAsync(3000);
