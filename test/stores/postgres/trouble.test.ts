@@ -174,8 +174,11 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     };
     await Promise.all(range(6).map(list));
     proxy.silence();
+    // Refuse new connections, too. A worker that has reconnected before the read would rightly answer it.
+    proxy.target = 1;
     // The read does not wait for its own timeout. On a busy machine, the lease may end before the read begins.
     expect(await list()).toMatch(/^503 (?!.*within 30000 ms)/);
+    proxy.target = server.port;
     await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(200);
     expect((await Promise.all(range(6).map(list))).join()).not.toContain('within 30000 ms');
   });
