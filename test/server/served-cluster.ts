@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import type { Namespaces } from '../support/namespaces.ts';
+import { freePorts } from '../support/served-cluster.ts';
 
 type Served = { readonly process: ChildProcess; output: string };
 
@@ -14,6 +14,7 @@ export class ServedCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'actorum-serve-'));
   readonly #nodes = new Map<string, Served>();
   readonly #http = new Map<string, number>();
+  readonly #peerPorts = new Map<string, number>();
   readonly #network: Namespaces | null;
   #members = '';
 
@@ -46,10 +47,25 @@ export class ServedCluster {
   /** Finds addresses for these nodes, and starts none. */
   static async plan(ids: readonly string[]): Promise<ServedCluster> {
     const cluster = new ServedCluster();
-    const ports = await freePorts(2 * ids.length);
-    cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
-    for (const [i, id] of ids.entries()) cluster.#http.set(id, ports[ids.length + i] as number);
+    for (const id of ids) await cluster.reserve(id);
+    cluster.#members = cluster.formatMembers(ids);
     return cluster;
+  }
+
+  /** Finds addresses for one more node. */
+  async reserve(id: string): Promise<void> {
+    const [peer, http] = await freePorts(2);
+    this.#peerPorts.set(id, peer as number);
+    this.#http.set(id, http as number);
+  }
+
+  peerAddress(id: string): string {
+    return `127.0.0.1:${this.#peerPorts.get(id)}`;
+  }
+
+  /** The value of `--cluster` for these nodes. */
+  formatMembers(ids: readonly string[]): string {
+    return ids.map((id) => `${id}=${this.peerAddress(id)}`).join();
   }
 
   get urls(): readonly string[] {
@@ -71,7 +87,8 @@ export class ServedCluster {
 
   /** Starts a node, also again. */
   run(id: string, ...options: readonly string[]): void {
-    const arrival = options.includes('--join') ? [] : ['--cluster', this.#members];
+    const arrival =
+      options.includes('--join') || options.includes('--cluster') ? [] : ['--cluster', this.#members];
     const common = ['--id', id, '--http', this.#address(id)];
     const place = options.includes('--store') ? [] : [...arrival, '--data-dir', join(this.directory, id)];
     const program = [...(this.#network?.within(id) ?? []), process.execPath, BUNDLE, 'serve'];
@@ -137,15 +154,6 @@ export class ServedCluster {
     await Promise.all([...this.#nodes.keys()].map((id) => this.stop(id, 'SIGKILL')));
     rmSync(this.directory, { recursive: true, force: true });
   }
-}
-
-/** Ports that were free a moment ago. */
-async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as { readonly port: number }).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
 }
 
 /** Asks the nodes until one of them knows a leader. */
