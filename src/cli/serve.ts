@@ -249,7 +249,8 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  tuneHeap(options.actors.length > 0 ? 'actors' : 'keys');
+  // A gRPC call allocates about as much as a step.
+  tuneHeap(options.actors.length > 0 || options.etcd !== null ? 'actors' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   const userCode = await openCode(options, log, supervisor);

@@ -165,6 +165,8 @@ export function textOf(query: Query): string {
 /** In a key that is not UTF-8, the lone surrogates U+DC80 to U+DCFF stand for the bytes 0x80 to 0xFF. */
 export function encodeParameter(text: string): string {
   return text.replace(/([\udc80-\udcff])|[^\udc80-\udcff]+/gu, (part, byte) =>
-    byte === undefined ? encodeURIComponent(part) : `%${part.charCodeAt(0).toString(16).slice(2)}`,
+    byte === undefined
+      ? encodeURIComponent(part)
+      : `%${part.charCodeAt(0).toString(16).slice(2).toUpperCase()}`,
   );
 }

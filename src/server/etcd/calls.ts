@@ -4,6 +4,7 @@ import { status } from '@grpc/grpc-js';
 import { bufferCount, filter, interval, map, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
 import type { Logger } from '../../host/log.ts';
+import { TransientMap } from '../../util/transient-map.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { Limits } from '../http/limits.ts';
 import { etcdError, RpcError } from './errors.ts';
@@ -15,6 +16,8 @@ import { type Output, ResponseStream } from './stream.ts';
 const LEADERLESS_SECONDS = 4;
 /** Room for the keys and fields beside a value of the largest size. */
 const ENVELOPE_BYTES = 16 * 1024;
+/** A response up to this size takes less memory than its call, so it does not count as unread. */
+const UNCOUNTED_BYTES = 1024;
 
 export type Response = MessageInitShape<DescMessage>;
 
@@ -23,6 +26,7 @@ export type Caller = {
   /** It has sent the metadata `hasleader: true`. */
   readonly requiresLeader: boolean;
   socket(): Socket | undefined;
+  isClosed(): boolean;
   /** Calls back when the response was sent, or the client has gone. */
   onClose(listener: () => void): void;
 };
@@ -37,7 +41,7 @@ export class Calls {
   readonly #isWithinRate: (address: string) => boolean;
   readonly #streams = new Set<ResponseStream<Response>>();
   /** The bytes that each caller has yet to read. The one that has waited longest comes first. */
-  readonly #unread = new Map<Caller, number>();
+  readonly #unread = new TransientMap<Caller, number>();
   #unreadBytes = 0;
   #open = 0;
   #isClosing = false;
@@ -62,16 +66,14 @@ export class Calls {
     decode: () => Message,
     encode: (response: Response) => Buffer,
   ): Promise<Buffer | RpcError> {
-    let isClosed = false;
-    caller.onClose(() => {
-      isClosed = true;
-      this.#release(caller);
-    });
     this.#open += 1;
     try {
       this.#admit(caller, this.#open);
       const bytes = encode(await method.serve(this.#member, decode()));
-      if (!isClosed) this.#hold(caller, bytes.length);
+      if (bytes.length > UNCOUNTED_BYTES && !caller.isClosed()) {
+        caller.onClose(() => this.#release(caller));
+        this.#hold(caller, bytes.length);
+      }
       return bytes;
     } catch (error) {
       return this.#convert(error);
@@ -157,8 +159,8 @@ export class Calls {
 
   /** Counts bytes as unread. Makes room for them by closing the connections that have not read for the longest time. */
   #hold(caller: Caller, bytes: number): void {
-    for (const slowest of this.#unread.keys()) {
-      if (this.#unreadBytes + bytes <= this.#limits.unreadBytes) break;
+    while (this.#unread.size > 0 && this.#unreadBytes + bytes > this.#limits.unreadBytes) {
+      const slowest = this.#unread.keys().next().value as Caller;
       this.#release(slowest);
       slowest.socket()?.destroy();
     }

@@ -6,6 +6,7 @@ import { OpenResponses } from '../http/open-responses.ts';
 import type { Caller, Calls, Response } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { METHODS, VERSION } from './methods.ts';
+import { MAX_DEPTH } from './requests.ts';
 
 /** etcd's JSON gateway: each call is a POST, and a stream is one JSON object after another. */
 
@@ -61,6 +62,7 @@ async function route(
   const caller: Caller = {
     requiresLeader: request.headers['grpc-metadata-hasleader'] === 'true',
     socket: () => request.socket,
+    isClosed: () => request.socket.destroyed,
     onClose: (listener) => response.once('close', listener),
   };
   const texts = splitObjects(request, 2 * calls.requestBytes);
@@ -144,7 +146,7 @@ function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): M
   const exact = text.replace(/:\s*(-?\d{16,19})(?=\s*[,}])/g, ':"$1"');
   let message: Message;
   try {
-    message = fromJsonString(input, exact, { ignoreUnknownFields: true });
+    message = fromJsonString(input, exact, { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH });
   } catch (error) {
     throw new RpcError(status.INVALID_ARGUMENT, (error as Error).message.slice(0, 300));
   }

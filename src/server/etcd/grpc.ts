@@ -11,7 +11,7 @@ import {
 import type { Caller, Calls, Response } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
-import { asBuffer } from './requests.ts';
+import { asBuffer, MAX_DEPTH } from './requests.ts';
 
 type Call = ServerUnaryCall<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
 type Handler = handleUnaryCall<Buffer, Buffer> | handleBidiStreamingCall<Buffer, Buffer>;
@@ -33,6 +33,7 @@ export function createGrpcServer(calls: Calls, sockets: ReadonlyMap<string, Sock
   const callerOf = (call: Call): Caller => ({
     requiresLeader: call.metadata.get('hasleader')[0] === 'true',
     socket: () => sockets.get(call.getPeer()),
+    isClosed: () => call.cancelled,
     // grpc-js emits this at the end of every call.
     onClose: (listener) => call.on('cancelled', listener),
   });
@@ -91,7 +92,7 @@ function handleStream(
 function decode({ requestBytes }: Calls, { input }: DescMethod, bytes: Buffer): Message {
   if (bytes.length > requestBytes) throw etcdError('requestTooLarge');
   try {
-    return fromBinary(input, bytes, { readUnknownFields: false });
+    return fromBinary(input, bytes, { readUnknownFields: false, recursionLimit: MAX_DEPTH });
   } catch (error) {
     throw new RpcError(status.INTERNAL, `grpc: error unmarshalling request: ${(error as Error).message}`);
   }

@@ -27,6 +27,8 @@ import * as pb from './rpc_pb.ts';
 
 /** The most comparisons and steps of a transaction, with all nested ones. */
 const MAX_NESTED_STEPS = 4096;
+/** How deep messages may be nested. Each level of a transaction takes two, and the limit of steps applies first. */
+export const MAX_DEPTH = 4 * MAX_STEPS;
 /** These three are in the order of their enums. */
 const SORT_FIELDS = ['key', 'version', 'created', 'written', 'value'] as const;
 const OPERATORS = ['=', '>', '<', '!='] as const;

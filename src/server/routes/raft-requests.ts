@@ -1,5 +1,7 @@
 import type { FastifyRequest } from 'fastify';
+import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
+import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import { unavailable } from '../../actors/model/errors.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
@@ -30,10 +32,20 @@ export async function commit(
   const given = parseIdempotencyHeaders(request);
   const key = given && scopeToTarget(isChecked ? scopeNumberedKey(target, given) : given, target);
   const length = typeof request.body === 'string' ? request.body.length : 0;
-  const bytes = op.type === 'txn' ? JSON.stringify(op).length : length;
+  const bytes = op.type === 'txn' ? weigh(op, key) : length;
   const { outcome, index } = await node.request(withConditions(op, null, key), bytes + ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return { outcome, index };
+}
+
+/** What a stored result counts for. Memory holds it until a checkpoint, which only the bytes of entries bring about. */
+const RESULT_BYTES = 12 * 1024;
+
+/** Returns the bytes of a transaction's entry. Under the caller's own key, what it reads is stored for a day. */
+function weigh(transaction: Transaction, key: IdempotencyKey | null): number {
+  const storesReads =
+    key !== null && isPlainKey(key) && listSteps(transaction).some(({ type }) => type === 'get');
+  return JSON.stringify(transaction).length + (storesReads ? RESULT_BYTES : 0);
 }
 
 /**

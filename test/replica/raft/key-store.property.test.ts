@@ -6,6 +6,7 @@ import type { LoggedOperation } from '../../../machines/operations.ts';
 import { bytesToText, textToBytes } from '../../../src/protocol/key-bytes.ts';
 import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
 import { isStateItem } from '../../../src/protocol/state-items.ts';
+import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import { keyOf, nameOfKey } from '../../../src/replica/raft/key-registers.ts';
 import type { KeyChange } from '../../../src/replica/raft/keys/history.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
@@ -106,6 +107,19 @@ it('a transaction whose result would not fit into a message changes nothing', ()
     reason: 'tooLarge',
   });
   expect([...state.keys.scan(ALL)]).toEqual([]);
+});
+
+it('a recovery renumbers the keys of a transaction, keeps their leases, and ends the history', () => {
+  const state = new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+  const entry = { term: 1, op: transactionOf(put('a', 1, '7')), origin: null, number: 0, bytes: 0 };
+  apply(state, { type: 'lease', action: 'grant', id: '7', ttlMs: 2000 });
+  apply(state, entry.op);
+  state.apply(
+    3,
+    planRecovery([entry], 1000).map((op) => ({ ...entry, op })),
+  );
+  expect([...state.keys.scan(ALL)]).toMatchObject([{ written: state.revision, version: 1, lease: '7' }]);
+  expect(state.keys.history.floor).toBe(state.revision);
 });
 
 it('all bytes and all strings are keys of their own', () => {

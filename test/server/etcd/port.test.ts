@@ -6,6 +6,7 @@ import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
+import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
 import { openEtcd } from '../../../src/server/etcd/index.ts';
 import type { Limits } from '../../../src/server/http/limits.ts';
 import { startNode } from '../../../src/server/index.ts';
@@ -166,6 +167,16 @@ describe('limits', () => {
       });
     const fromPage = await askPlainly(`${url}/v3/kv/put`, 'POST', JSON.stringify({ key }), { origin: url });
     expect([fromPage.status, node.requests]).toEqual([403, []]);
+  });
+
+  it('allow the deepest transaction that etcd allows, and the other nodes accept its entry', async () => {
+    const { client, node } = await start();
+    const nest = (depth: number): object => ({
+      success: [depth === 1 ? { request_put: { key } } : { request_txn: nest(depth - 1) }],
+    });
+    expect((await client.post('kv/txn', nest(128))).succeeded).toBe(true);
+    expect((await client.post('kv/txn', nest(129))).message).toMatch('too many operations');
+    expect(node.requests.map((op) => isKeyOperation(op))).toEqual([true]);
   });
 
   it('refuse calls beyond the open ones and beyond the rate', async () => {

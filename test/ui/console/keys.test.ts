@@ -76,4 +76,11 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await press('Delete');
     await lights('linear-register.absent');
   });
+
+  it('lists a key that is not UTF-8 by its bytes', async () => {
+    const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
+    await cluster.transaction({ success: [{ type: 'put', key: 'raw\udcff', value: 1 }] });
+    await page.goBack();
+    await shows('td span', 'raw%FF');
+  });
 });
