@@ -301,7 +301,7 @@ describe('maintenance', () => {
     const [n1, n2] = await startPair();
     await Promise.all([n1.stop(), n2.stop()]);
     const storage = await directoryStorage(n2.options.dataDir, 'lww-kv', () => {});
-    const { disk } = (await new Promise((opened) => storage.open('n2', ['n1', 'n2'], opened))) as OpenedDisk;
+    const { disk } = (await new Promise<unknown>((opened) => storage.open('n2', ['n1', 'n2'], opened))) as OpenedDisk;
     disk.write({ type: 'store', changes: [], counters: { isFilled: false } });
     await storage.close();
     const node = await startConflictNode(n2.options);
