@@ -103,6 +103,11 @@ export class EmbeddedCluster {
     return this.#nodes.get(id)?.node?.failure ?? null;
   }
 
+  /** The index after which a restart of this node would replay its log. */
+  checkpointIndex(id: string): number {
+    return this.#nodes.get(id)?.node?.replica.raft.snapshot.context.snapshots.checkpoint?.index ?? 0;
+  }
+
   /** Stops a node as SIGTERM does. */
   async stop(id: string): Promise<void> {
     const serving = this.#nodes.get(id);

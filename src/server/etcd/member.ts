@@ -3,8 +3,11 @@ import { isReadOnly, type Transaction, type TransactionResult } from '../../../m
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
-import { awaitReadable } from '../routes/raft-requests.ts';
+import { awaitReadable, awaitReadTurn } from '../routes/raft-requests.ts';
 import { etcdError, toRpcError } from './errors.ts';
+
+/** The most characters that a read returns. Clients of etcd list whole ranges without pages. */
+const MAX_READ_LENGTH = 128 * 1024 * 1024;
 
 /** Returns the 64-bit id under which etcd's clients know the member or the cluster with this name. */
 export function idOf(name: string): bigint {
@@ -65,8 +68,8 @@ export class Member {
       const { outcome } = await this.request(transaction, JSON.stringify(transaction).length);
       return JSON.parse(outcome.result) as TransactionResult;
     }
-    await this.awaitReadable(isSerializable);
-    const result = this.node.keys.query(transaction);
+    await awaitReadTurn(this.node, isSerializable ? this.#answeredIndex : null);
+    const result = this.node.keys.query(transaction, MAX_READ_LENGTH);
     if (result.type === 'error') throw toRpcError(result);
     return result;
   }

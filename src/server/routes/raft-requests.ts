@@ -4,6 +4,7 @@ import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import { unavailable } from '../../actors/model/errors.ts';
+import { yieldToEventLoop } from '../../host/clock.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
@@ -73,6 +74,17 @@ export async function awaitReadable(node: ServedNode, seen: number | null): Prom
   const index = Math.max(seen ?? 0, needsLeader ? await latestIndex(node) : 0);
   await catchUp(node, index);
   return index;
+}
+
+/**
+ * Like `awaitReadable`, for a read whose result can be large. Many requests become readable at the same moment. Each
+ * continues in a task of its own, so that it has sent its response before the next one builds its result.
+ */
+export async function awaitReadTurn(node: ServedNode, seen: number | null): Promise<void> {
+  const index = await awaitReadable(node, seen);
+  await yieldToEventLoop();
+  // A restore may have begun meanwhile.
+  await catchUp(node, index);
 }
 
 /** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */

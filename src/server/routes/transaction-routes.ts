@@ -37,7 +37,7 @@ import {
 } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
-import { awaitReadable, commit } from './raft-requests.ts';
+import { awaitReadable, awaitReadTurn, commit } from './raft-requests.ts';
 
 /** `POST /txn`, and the deletion of a prefix, which is a transaction of one step. */
 
@@ -120,7 +120,7 @@ async function run(
   if (!isRead) routes.authorizeClient(request, 'write');
   const scope = await askHook(routes, node, transaction, request);
   if (isRead) {
-    await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
+    await awaitReadTurn(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
     const result = node.keys.query(transaction);
     if (result.type === 'error') throw failure(result);
     return { result, index: node.status().revision };

@@ -29,7 +29,9 @@ type Waiting = {
 /** Whether an operation can increase the size of the stored data. */
 export function canGrow(op: ClientOperation): boolean {
   if (isRequestType(op.type)) return REQUESTS[op.type].canGrow;
-  if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'put');
+  // What a transaction reads is stored under its idempotency key.
+  if (op.type === 'txn')
+    return listSteps(op).some(({ type }) => type === 'put' || (type === 'get' && op.once !== undefined));
   if (op.type === 'lease') return op.action === 'grant';
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }

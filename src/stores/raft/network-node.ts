@@ -14,6 +14,8 @@ import { timed } from '../../host/timed-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
+import { estimateResult } from '../../replica/raft/keys/transaction.ts';
+import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
@@ -194,7 +196,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#compactor.compact();
   }
 
-  request(op: ClientOperation, bytes: number): Promise<Answer> {
+  request(op: ClientOperation, requestBytes: number): Promise<Answer> {
+    const bytes = requestBytes + this.#estimateResult(op);
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     return new Promise((resolve) => {
       const done = (answer: Answer) => {
@@ -204,6 +207,15 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       if (canGrow(op)) this.#gate.admit(op, bytes, (answered) => this.ask(op, bytes, answered), done);
       else this.ask(op, bytes, done);
     });
+  }
+
+  /**
+   * A short transaction can have a long result, which each node builds, and may store under an idempotency key. So the
+   * result counts as a part of the entry: for the limit of open requests, for disk space, and for the next checkpoint.
+   */
+  #estimateResult(op: ClientOperation): number {
+    if (op.type !== 'txn' || this.failure !== null) return 0;
+    return unlessDamaged(() => estimateResult(this.keys, op)) ?? 0;
   }
 
   /** Delivers a batch of messages from another node to the replica. */

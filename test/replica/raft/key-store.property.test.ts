@@ -9,6 +9,7 @@ import { isStateItem } from '../../../src/protocol/state-items.ts';
 import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import { keyOf, nameOfKey } from '../../../src/replica/raft/key-registers.ts';
 import type { KeyChange } from '../../../src/replica/raft/keys/history.ts';
+import { estimateResult } from '../../../src/replica/raft/keys/transaction.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
@@ -120,6 +121,35 @@ it('a recovery renumbers the keys of a transaction, keeps their leases, and ends
   );
   expect([...state.keys.scan(ALL)]).toMatchObject([{ written: state.revision, version: 1, lease: '7' }]);
   expect(state.keys.history.floor).toBe(state.revision);
+});
+
+it('the estimate of a result covers reads, previous values and own writes', () => {
+  const state = new ReplicatedState();
+  const value = 'x'.repeat(1e5);
+  apply(state, transactionOf(put('a', value), put('b', value)));
+  const read = { type: 'get', range: ALL, returns: 'values' } as const;
+  const countValues = (...steps: Step[]) =>
+    Math.round(estimateResult(state.keys, transactionOf(...steps)) / 1e5);
+  expect(countValues(put('c', value), read, read)).toBe(6);
+  expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
+  expect(countValues({ type: 'delete', range: ALL, returnsPrevious: true })).toBe(2);
+  expect(countValues(put('a', 1), { type: 'delete', range: ALL, returnsPrevious: false })).toBe(0);
+});
+
+it('a transaction may scan a range of any size, but not again and again', () => {
+  const state = new ReplicatedState();
+  const value = 'x'.repeat(1e6);
+  for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value });
+  const count: Step = { type: 'get', range: ALL, returns: 'count' };
+  const exists = { range: ALL, field: 'version', operator: '>', operand: 0 } as const;
+  const write = put('k0', 1);
+  for (const op of [
+    transactionOf(write, count, count),
+    { ...transactionOf(write), compare: [exists, exists] },
+  ])
+    expect(apply(state, op)).toMatchObject({ reason: 'tooLarge' });
+  expect(state.keys.revision).toBe(300);
+  expect(apply(state, transactionOf(count, write))?.type).toBe('txn_ok');
 });
 
 it('all bytes and all strings are keys of their own', () => {

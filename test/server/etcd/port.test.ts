@@ -4,6 +4,7 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { TransactionResult } from '../../../machines/keys/transactions.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
@@ -195,6 +196,26 @@ describe('limits', () => {
     expect(
       await Promise.all(Array.from({ length: 50 }, () => limited.client.call('kv/put', { key }))),
     ).toContainEqual(tooMany);
+  });
+
+  it('build the responses of simultaneous reads one after the other', async () => {
+    const { client, node } = await start();
+    const steps: string[] = [];
+    const query = node.keys.query.bind(node.keys);
+    node.keys.query = (...given) => {
+      const result = query(...given) as TransactionResult;
+      steps.push('read');
+      return {
+        ...result,
+        get results() {
+          steps.push('format');
+          return result.results;
+        },
+      };
+    };
+    node.stepper = Promise.resolve(expect.poll(() => node.requests.length, PATIENCE).toBe(2));
+    await Promise.all([client.call('kv/range', ALL), client.call('kv/range', ALL)]);
+    expect(steps).toEqual(['read', 'format', 'read', 'format']);
   });
 
   it('close the connection that has left its responses unread for the longest time', async () => {

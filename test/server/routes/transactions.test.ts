@@ -5,6 +5,7 @@ import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { type ConnectOptions, connect, type Watch } from '../../../src/client/index.ts';
 import type { HttpOptions } from '../../../src/server/app.ts';
 import { createHook } from '../../../src/server/http/authorization.ts';
+import { canGrow } from '../../../src/stores/raft/growth-gate.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { askPlainly } from '../plain-request.ts';
 import { startServer } from '../test-server.ts';
@@ -68,6 +69,35 @@ describe('transactions', () => {
     expect((await ask('DELETE', '/kv')).status).toBe(400);
     expect((await ask('POST', '/leases', { ttlMs: 5 })).status).toBe(400);
     expect(node.requests).toEqual([]);
+  });
+
+  it('that only read return no more than those that write', async () => {
+    const { ask, node } = await start();
+    node.write('a', 'x'.repeat(1e6));
+    const read = (count: number) =>
+      ask('POST', '/txn', { success: Array(count).fill({ type: 'get', key: 'a' }) });
+    expect([(await read(4)).status, (await read(5)).status]).toEqual([200, 409]);
+  });
+
+  it('with large results bring on a checkpoint, so that neither memory nor a replay holds many', async () => {
+    const cluster = await EmbeddedCluster.start(['n1']);
+    const client = clientOf(cluster.url('n1'));
+    const { index } = await client.put('jobs/1', 'x'.repeat(1e6));
+    const success = [put('seen'), { type: 'get', prefix: 'jobs/' }] as const;
+    for (let i = 0; i < 7; i += 1) await client.transaction({ success }, { idempotencyKey: `k${i}` });
+    await expect.poll(() => cluster.checkpointIndex('n1'), { timeout: 30_000 }).toBeGreaterThan(index);
+  });
+
+  it('need disk space if they store what they read, but not if they only delete', async () => {
+    const { client, node } = await start();
+    await client.transaction({
+      success: [
+        { type: 'get', prefix: '' },
+        { type: 'delete', key: 'a' },
+      ],
+    });
+    await client.deletePrefix('a');
+    expect(node.requests.map(canGrow)).toEqual([true, false]);
   });
 
   it('need the right to write if either branch writes', async () => {

@@ -16,11 +16,14 @@ import { decodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../
 import type { StateItems } from '../state-items.ts';
 import { KeyHistory } from './history.ts';
 import { Leases, moveKey } from './leases.ts';
-import { checkRevision, type KeyReader, planTransaction, type Refusal } from './transaction.ts';
+import {
+  checkRevision,
+  type KeyReader,
+  MAX_RESULT_LENGTH,
+  planTransaction,
+  type Refusal,
+} from './transaction.ts';
 import { KeyWatches } from './watches.ts';
-
-/** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
-const MAX_RESULT_LENGTH = { logged: 4 * 1024 * 1024, local: 128 * 1024 * 1024 } as const;
 
 /** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
 export class KeyStore implements KeyReader {
@@ -65,8 +68,8 @@ export class KeyStore implements KeyReader {
   }
 
   /** Evaluates a transaction that only reads, on this node's own state. */
-  query(transaction: Transaction): TransactionResult | Refusal {
-    const plan = planTransaction(this, transaction, this.revision, MAX_RESULT_LENGTH.local);
+  query(transaction: Transaction, maxLength = MAX_RESULT_LENGTH): TransactionResult | Refusal {
+    const plan = planTransaction(this, transaction, this.revision, maxLength);
     return plan.type === 'error' ? plan : plan.result;
   }
 
@@ -117,7 +120,7 @@ export class KeyStore implements KeyReader {
   }
 
   #transact(transaction: Transaction): Outcome {
-    const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH.logged);
+    const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH);
     if (plan.type === 'error') return plan;
     for (const [key, state] of plan.writes) this.#write(key, state);
     return { type: 'txn_ok', result: JSON.stringify(plan.result) };

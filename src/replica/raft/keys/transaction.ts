@@ -1,20 +1,22 @@
-import { canonical } from '../../../../machines/json.ts';
+import { canonical, lengthOf } from '../../../../machines/json.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
-import type {
-  Bounds,
-  Comparison,
-  DeleteStep,
-  PutStep,
-  ReadStep,
-  RefusalReason,
-  Step,
-  StepResult,
-  Transaction,
-  TransactionResult,
+import {
+  type Bounds,
+  type Comparison,
+  type DeleteStep,
+  listSteps,
+  type PutStep,
+  type ReadStep,
+  type RefusalReason,
+  type Step,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
 } from '../../../../machines/keys/transactions.ts';
 import {
   ABSENT,
   type Bytes,
+  type Content,
   isInRange,
   type KeyRange,
   type KeyState,
@@ -26,6 +28,14 @@ import {
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
 import { contentToBytes } from '../../../protocol/key-bytes.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
+import { estimateSize } from '../state-items.ts';
+
+/** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
+export const MAX_RESULT_LENGTH = 4 * 1024 * 1024;
+/** The most that a transaction scans besides its largest range. It decides outcomes, so all nodes must agree on it. */
+const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
+/** What a scanned key counts for, besides its value. */
+const SCANNED_KEY_BYTES = 500;
 
 /** The keys and leases as they are before a transaction. */
 export type KeyReader = {
@@ -64,18 +74,95 @@ export function checkRevision(revision: number, oldest: number, latest: number):
  * @param maxLength the most characters of JSON that it may return
  */
 export function planTransaction(
-  keys: KeyReader,
+  stored: KeyReader,
   transaction: Transaction,
   revision: number,
   maxLength: number,
 ): Plan | Refusal {
+  const keys = new LimitedReader(stored);
   const branch = chooseBranch(keys, transaction);
   const refusal = checkSteps(keys, flatten(branch));
+  if (keys.isExhausted) return SCANS_TOO_MUCH;
   if (refusal !== null) return refusal;
   const draft = new Draft(keys, revision, maxLength);
   const result = draft.runBranch(branch);
+  if (keys.isExhausted) return SCANS_TOO_MUCH;
   if (!draft.isTooLarge) return { type: 'plan', result, writes: draft.writes };
   return refuse('tooLarge', `the result has more than ${maxLength} characters; read fewer keys at a time`);
+}
+
+const SCANS_TOO_MUCH = refuse(
+  'tooLarge',
+  `the transaction scans more than ${MAX_SCANNED_BYTES} bytes besides its largest range; split it, or narrow its ranges`,
+);
+
+/** Limits the work of one transaction. Each node serves nothing else meanwhile, and repeats it in a replay. */
+class LimitedReader implements KeyReader {
+  readonly revision: number;
+  readonly history: KeyReader['history'];
+  readonly leases: KeyReader['leases'];
+  readonly #keys: KeyReader;
+  #totalBytes = 0;
+  #largestBytes = 0;
+
+  constructor(keys: KeyReader) {
+    this.revision = keys.revision;
+    this.history = keys.history;
+    this.leases = keys.leases;
+    this.#keys = keys;
+  }
+
+  /** Once this is true, scans are incomplete. */
+  get isExhausted(): boolean {
+    return this.#totalBytes - this.#largestBytes > MAX_SCANNED_BYTES;
+  }
+
+  *scan(range: KeyRange, revision?: number): Iterable<KeyValue> {
+    if (this.isExhausted) return;
+    const startBytes = this.#totalBytes;
+    for (const item of this.#keys.scan(range, revision)) {
+      this.#totalBytes += SCANNED_KEY_BYTES + estimateSize(item.value);
+      this.#largestBytes = Math.max(this.#largestBytes, this.#totalBytes - startBytes);
+      if (this.isExhausted) return;
+      yield item;
+    }
+  }
+}
+
+/** Estimates how many characters both branches would return on the present keys, up to `MAX_RESULT_LENGTH`. */
+export function estimateResult(keys: KeyReader, transaction: Transaction): number {
+  const written = new Map<Bytes, number>();
+  let length = 0;
+  for (const step of listSteps(transaction)) {
+    if (step.type === 'put' && step.content !== 'keep')
+      written.set(step.key, (written.get(step.key) ?? 0) + estimateItem(step.key, step.content));
+    if (step.type === 'get') for (const [key, own] of written) if (isInRange(step.range, key)) length += own;
+    for (const item of scanReturned(keys, step)) {
+      length += estimateItem(item.key, item);
+      if (length >= MAX_RESULT_LENGTH) return MAX_RESULT_LENGTH;
+    }
+  }
+  return Math.min(length, MAX_RESULT_LENGTH);
+}
+
+function estimateItem(key: Bytes, { value }: Content): number {
+  return RESULT_LENGTH + key.length + lengthOf(value);
+}
+
+/** Yields the stored keys that a step may return. */
+function* scanReturned(keys: KeyReader, step: Leaf): Iterable<KeyValue> {
+  if (step.type !== 'get') {
+    if (step.returnsPrevious) yield* keys.scan(step.type === 'put' ? rangeOfKey(step.key) : step.range);
+    return;
+  }
+  if (step.returns === 'count') return;
+  const revision = Math.max(step.revision ?? keys.revision, keys.history.oldestReadable);
+  let left = step.limit ?? Number.POSITIVE_INFINITY;
+  for (const item of keys.scan(step.range, revision)) {
+    if (left === 0) return;
+    left -= 1;
+    yield item;
+  }
 }
 
 /** The steps that the comparisons have chosen. */
