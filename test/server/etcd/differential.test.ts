@@ -100,6 +100,8 @@ it.skipIf(!isInstalled('etcd'))(
     const compare = async (path: string, request: object) => {
       const way = prng.pick(['call', 'call', 'post'] as const);
       const [got, wanted] = await Promise.all(sides.map((side) => side.send(way, path, request)));
+      // Some builds of etcd 3.4 have a gateway that maps FAILED_PRECONDITION to 412. That of 3.5 answers 400.
+      if (wanted.status === 412) wanted.status = 400;
       expect(got, `${way} ${path} ${JSON.stringify(request)}`).toEqual(wanted);
       calls.revision = theirs.revisions.length - 1;
     };
