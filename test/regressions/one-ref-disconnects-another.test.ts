@@ -22,7 +22,7 @@ function scripted(...urls: string[]) {
         write: (text) => body.enqueue(Buffer.from(`${text}\n\n`)),
         end: () => body.close(),
       });
-    return new Response(new ReadableStream({ start }));
+    return new Response(new ReadableStream({ start }), { headers: { 'content-type': 'text/event-stream' } });
   };
   const connection = new Connection(urls, settingsOf({ fetch }));
   const follow = (id: string) => {

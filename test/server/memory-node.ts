@@ -17,7 +17,11 @@ export class MemoryNode implements ServedNode {
   readonly clusterId = 'memory';
   readonly syncs = new Subject<number>();
   openRequests = 0;
-  readonly actors = { types: new ActorTypes([]), changes: NEVER } as unknown as ServedNode['actors'];
+  readonly actors = {
+    obstacle: null,
+    types: new ActorTypes([]),
+    changes: NEVER,
+  } as unknown as ServedNode['actors'];
   readonly executor = codeOf().executor;
   readonly clockSkewMs = 0;
   readonly notices = NEVER;

@@ -54,7 +54,7 @@ const heard = (owner: MemoryOwner, name = 'inbox/a') =>
   (owner.readActor(name)?.context as { heard: unknown[] } | undefined)?.heard;
 const kept = (owner: MemoryOwner) => [...owner.outbox.values()].filter((one) => one.isUndelivered).length;
 const ignored = (owner: MemoryOwner) =>
-  owner.committed.map(({ step }) => JSON.parse(`{${step?.cause ?? ''}}`)).filter((step) => step.ignored);
+  owner.committed.map(({ step }) => JSON.parse(step?.cause ?? '{}')).filter((step) => step.ignored);
 
 it.each([
   ['A', true],

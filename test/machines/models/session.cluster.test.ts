@@ -9,7 +9,8 @@ import { sessionModel } from './session.model.ts';
 const { paths } = pathsOf(sessionModel);
 const indices = paths.map(({ events }) => events.map(({ index }) => index));
 /** Only these paths are possible at a real node, because its applied index never decreases. */
-const growing = indices.filter((list) => list.every((index, i) => index >= (list[i - 1] ?? 0)));
+/** A node shows no index before it has applied the first entry of a leader. */
+const growing = indices.filter((list) => list.every((index, i) => index >= (list[i - 1] ?? 1)));
 
 /** A cluster in which node n3 can show its clients any index. */
 class Showing {
@@ -25,7 +26,7 @@ class Showing {
   /** Advances the log to `index` and reads at n3. @returns the reply */
   show(client: string, index: number): Body {
     // The first entry is the leader's own. Nothing is applied before there is a leader.
-    if (index > 0 && this.#applied === 0) {
+    if (this.#applied === 0) {
       this.#cluster.lead('n1');
       this.#applied = 1;
     }

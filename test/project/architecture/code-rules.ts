@@ -138,6 +138,7 @@ const KINDS_OF_TESTS = [
   'project',
   'machines/models',
   'machines/raft/paper',
+  'end-to-end/maintenance',
   'maelstrom/golden',
 ];
 

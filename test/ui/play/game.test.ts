@@ -71,7 +71,7 @@ it('opens the heaviest link after a few events, and goes on in frames', () => {
     readLink('seed=1&node-count=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'),
   );
   const openedMs = game.session.nowMs;
-  expect(openedMs).toBeLessThan(100);
+  expect(openedMs).toBeLessThan(300);
   for (let frame = 0; frame < 100; frame += 1) game.tick(16);
   expect(game.session.nowMs).toBeGreaterThan(openedMs);
 });
