@@ -71,6 +71,8 @@ export type OutboxMessage = {
   readonly idempotencyKey?: string;
   /** It is a dead letter: the receiver's code did not know the event. Later messages pass it. */
   readonly isUndelivered?: true;
+  /** The receiver's state has refused this dead letter, so only a `retry` delivers it again. */
+  readonly isRefused?: true;
 };
 
 /** Numbers of messages for one receiver. */
@@ -120,6 +122,8 @@ export type ActorChange = {
   readonly taken?: readonly string[];
   /** The ids of messages that become dead letters. */
   readonly kept?: readonly string[];
+  /** Marks the messages in `kept` with `isRefused`. They may be dead letters already. */
+  readonly isRefused?: true;
   /** Removes this actor's dead letters from the outbox, or all messages for it. */
   readonly discarded?: 'undelivered' | 'all';
   /** The idempotency record. Without an `outcome`, the answer consists of `row` and `emitted`. */

@@ -96,6 +96,7 @@ export function encodeChange(change: ActorChange, isNewKey = false): CommitOpera
   if (sent !== undefined) op.sent = sent;
   if (taken !== undefined) op.taken = taken;
   if (kept !== undefined) op.kept = kept;
+  if (change.isRefused) op.isRefused = true;
   if (discarded !== undefined) op.discarded = discarded;
   if (request !== undefined) {
     const { idempotencyKey, ...record } = request;
@@ -117,6 +118,7 @@ export function decodeChange(op: CommitOperation): ActorChange {
   if (sent !== undefined) change.sent = sent;
   if (taken !== undefined) change.taken = taken;
   if (kept !== undefined) change.kept = kept;
+  if (op.isRefused) change.isRefused = true;
   if (discarded !== undefined) change.discarded = discarded;
   if (request !== undefined) {
     const { once, ...record } = request;

@@ -244,6 +244,7 @@ function isActorChange(change: Fields): boolean {
     (sent === undefined || isListOf(sent, isOutboxMessage)) &&
     (taken === undefined || isListOf(taken, isText)) &&
     (kept === undefined || isListOf(kept, isText)) &&
+    (change.isRefused === undefined || change.isRefused === true) &&
     (discarded === undefined || discarded === 'undelivered' || discarded === 'all') &&
     (request === undefined ||
       (isFields(request) &&

@@ -308,14 +308,15 @@ export class MemoryOwner {
   }
 
   #apply(change: ActorChange): number {
-    const { name, row, emitted, sent = [], taken = [], kept = [], discarded, request } = change;
+    const { name, row, emitted, sent = [], taken = [], kept = [], isRefused, discarded, request } = change;
     const index = this.committed.push(change);
     if (row === null) this.rows.delete(name);
     else if (row !== undefined)
       this.rows.set(name, [emitted === undefined ? (this.rows.get(name)?.[0] ?? 0) : index, row]);
     for (const message of this.outbox.values()) {
       const { id, to, isUndelivered } = message;
-      if (kept.includes(id)) this.outbox.set(id, { ...message, isUndelivered: true });
+      if (kept.includes(id))
+        this.outbox.set(id, { ...message, isUndelivered: true, ...(isRefused && { isRefused }) });
       else if (to === name && (discarded === 'all' || (discarded && isUndelivered))) this.outbox.delete(id);
     }
     for (const message of sent) this.outbox.set(message.id, message);

@@ -32,6 +32,8 @@ type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] 
   tried: string | null;
   /** Set after a `retry`: the next batch begins with the oldest dead letter. */
   isRetryDue: boolean;
+  /** Set while the dead letters are offered because of a `retry`, which includes the refused ones. */
+  isRetrying: boolean;
   /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
   isBlocked: boolean;
   /** The number of uncommitted changes that discard messages of this mailbox. */
@@ -42,7 +44,7 @@ type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] 
 };
 
 /** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
-type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'discarded'>;
+type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'isRefused' | 'discarded'>;
 
 export type OutboxHost = {
   /**
@@ -63,7 +65,7 @@ export type OutboxHost = {
  *
  * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
  * arrives only with a new owner, so each owner retries each dead letter once, before other messages. The repair
- * `retry` does that again, for external events that came before their receiver could take them.
+ * `retry` does that again. Only `retry` delivers an external event that the receiver's state has refused.
  */
 export class Outbox {
   readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
@@ -115,6 +117,11 @@ export class Outbox {
 
   hasDeadLetters(name: string): boolean {
     return (this.#mailboxes.get(name)?.undelivered ?? 0) > 0;
+  }
+
+  /** Reports whether a dead letter must not reach its receiver, because it was refused and no `retry` is under way. */
+  awaitsRetry({ to, isRefused }: OutboxMessage): boolean {
+    return isRefused === true && !this.#mailboxes.get(to)?.isRetrying;
   }
 
   /** Resumes delivery to an actor that earlier could not process its next message. */
@@ -173,7 +180,7 @@ export class Outbox {
       window.open -= 1;
       if (window.open === 0) this.#close(mailbox);
     } else {
-      Object.assign(mailbox, { undelivered: 0, hasUntried: false, tried: null });
+      Object.assign(mailbox, { undelivered: 0, hasUntried: false, isRetrying: false, tried: null });
       if (change.discarded === 'all') Object.assign(mailbox, { waiting: 0, characters: 0 });
       mailbox.discards -= 1;
     }
@@ -201,9 +208,9 @@ export class Outbox {
     }
     if (result.kind !== 'deadLetter') return { taken: [message.id] };
     this.#log(mailbox, message, result.reason);
-    if (!message.isUndelivered) return { kept: [message.id] };
-    mailbox.tried = message.id;
-    return null;
+    if (message.isUndelivered) mailbox.tried = message.id;
+    if (result.isRefused && !message.isRefused) return { kept: [message.id], isRefused: true };
+    return message.isUndelivered ? null : { kept: [message.id] };
   }
 
   #log(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
@@ -253,7 +260,8 @@ export class Outbox {
   }
 
   #open(mailbox: Mailbox): void {
-    if (mailbox.isRetryDue) Object.assign(mailbox, { isRetryDue: false, hasUntried: true, tried: null });
+    if (mailbox.isRetryDue)
+      Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
     const { to, hasUntried: isUndelivered, tried } = mailbox;
     const count = isUndelivered ? mailbox.undelivered : mailbox.waiting;
     const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
@@ -270,7 +278,10 @@ export class Outbox {
       const last = messages.findIndex((message) => !this.#host.deliver(message));
       if (last !== -1) window.open = last + 1;
       if (messages.length === 0) {
-        Object.assign(mailbox, isUndelivered ? { hasUntried: false } : { waiting: 0, characters: 0 });
+        Object.assign(
+          mailbox,
+          isUndelivered ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
+        );
         this.#close(mailbox);
         this.#schedule(mailbox);
       }
@@ -300,6 +311,7 @@ function createMailbox(to: string): Mailbox {
     hasUntried: false,
     tried: null,
     isRetryDue: false,
+    isRetrying: false,
     isBlocked: false,
     discards: 0,
     window: null,
@@ -316,7 +328,7 @@ function estimateSize({ waiting, characters }: Mailbox, limit: number, share: nu
 function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }: MailboxChange): void {
   if (taken === undefined && kept === undefined) return;
   if (message.isUndelivered) {
-    mailbox.undelivered = Math.max(0, mailbox.undelivered - 1);
+    if (taken !== undefined) mailbox.undelivered = Math.max(0, mailbox.undelivered - 1);
     return;
   }
   mailbox.waiting = Math.max(0, mailbox.waiting - 1);

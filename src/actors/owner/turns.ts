@@ -234,7 +234,8 @@ export class Turns {
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
       return false;
     if (request !== undefined && request.storedResult !== null) return false;
-    if (cause.type === 'message') return !this.#host.outbox.isHolding(actor.name);
+    if (cause.type === 'message')
+      return !this.#host.outbox.isHolding(actor.name) && !this.#host.outbox.awaitsRetry(cause.message);
     if (cause.type === 'send') return request?.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;
   }
@@ -277,6 +278,8 @@ export class Turns {
     }
     if (isExpired(job, wallMs())) return { cause, result: this.#refuseLate(job) };
     if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: HELD };
+    if (cause.type === 'message' && outbox.awaitsRetry(cause.message))
+      return { cause, result: { kind: 'deadLetter', reason: 'the actor has refused it before' } };
     if (cause.type === 'attempt' || cause.type === 'suspend')
       return { cause, result: row === null ? UNCHANGED : applyEdit(row, cause) };
     if (cause.type === 'due') {

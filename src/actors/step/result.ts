@@ -41,8 +41,8 @@ export type StepResult = Diagnostics &
     | { readonly kind: 'updated'; readonly row: ActorRow }
     | { readonly kind: 'deleted' }
     | { readonly kind: 'refused'; readonly error: Refusal }
-    /** The current code cannot handle the message. */
-    | { readonly kind: 'deadLetter'; readonly reason: string }
+    /** The current code cannot handle the message. With `isRefused`, it can, but not in the present state. */
+    | { readonly kind: 'deadLetter'; readonly reason: string; readonly isRefused?: true }
     /** The actor cannot take the message yet, so it stays in the outbox. */
     | { readonly kind: 'held' }
     /** There was nothing to do, as for the result of an invocation that has been cancelled. */

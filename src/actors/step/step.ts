@@ -112,7 +112,7 @@ type MachineRun = Diagnostics &
   (
     | { readonly type: 'step.taken'; readonly isFinal: boolean; readonly result: Stepped & LiveResult }
     | { readonly type: 'step.ignored'; readonly row: ActorRow }
-    | { readonly type: 'step.unknown'; readonly reason: string }
+    | { readonly type: 'step.unknown'; readonly reason: string; readonly isRefused?: true }
     | { readonly type: 'step.failed' | 'step.unreadable'; readonly failure: Failure }
   );
 
@@ -199,7 +199,7 @@ function applyEffects(
       return suspend(row, ran.failure);
     case 'keep':
       invariant(ran?.type === 'step.unknown', 'only an unknown event becomes a dead letter');
-      return { kind: 'deadLetter', reason: ran.reason };
+      return { kind: 'deadLetter', reason: ran.reason, ...(ran.isRefused && { isRefused: true }) };
     case 'pause':
       return recordRepair(row && pausedRow(row));
     case 'discard':
@@ -335,7 +335,7 @@ function runMachine(
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
         const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not take ${event?.type}`;
-        return { type: 'step.unknown', reason, event };
+        return { type: 'step.unknown', reason, isRefused: true, event };
       }
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
       if (isIgnored && cause.type !== 'message') return { type: 'step.ignored', event, row };

@@ -49,13 +49,19 @@ export class OutboxTables {
   }
 
   /** Applies a committed change to the outbox: deletes delivered messages, marks dead letters, adds new messages. */
-  apply({ name, sent = [], taken = [], kept = [], discarded }: ActorChange, revision: number): void {
+  apply(
+    { name, sent = [], taken = [], kept = [], isRefused, discarded }: ActorChange,
+    revision: number,
+  ): void {
     for (const id of taken) this.#remove(id);
     for (const id of kept) {
       const item = this.#remove(id);
       if (item === undefined) continue;
       const [sentAt, [position, message]] = item;
-      this.#insert([sentAt, [position, { ...message, isUndelivered: true }]]);
+      this.#insert([
+        sentAt,
+        [position, { ...message, isUndelivered: true, ...(isRefused && { isRefused }) }],
+      ]);
     }
     if (discarded !== undefined) this.#discard(name, discarded);
     for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);

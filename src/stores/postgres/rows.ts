@@ -187,7 +187,8 @@ export class Writes {
     if (sent !== undefined)
       for (const [position, message] of sent.entries()) this.#send(message, index, position);
     if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
-    if (kept !== undefined) for (const id of kept) this.#kept.push(toText(id));
+    if (kept !== undefined)
+      for (const id of kept) this.#kept.push(toText(id), change.isRefused ? 'refused' : 'unknown');
     if (discarded !== undefined) this.#discarded.push(toText(name), discarded);
     if (request !== undefined) {
       const { clientId, number } = request.idempotencyKey;

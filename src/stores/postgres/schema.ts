@@ -462,7 +462,11 @@ begin
   end if;
   if kept is not null then
     fields := ${split('kept')};
-    update outbox set is_undelivered = true where id = any(fields);
+    for at in 1 .. cardinality(fields) by 2 loop
+      update outbox set is_undelivered = true,
+        message = case fields[at + 1] when 'refused' then left(message, -1) || ',"isRefused":true}' else message end
+      where id = fields[at];
+    end loop;
   end if;
   -- Discard before inserting this commit's new messages, which the receiver's owner has not seen and must keep.
   if discarded is not null then

@@ -112,6 +112,33 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(actor.retry()).rejects.toThrow('nothing to retry');
   });
 
+  it('delivers a refused event after a retry, but not after a deploy', async () => {
+    const { send, read, expectSeen, client, sql, restart } = await start(1);
+    const actor = client.actor('a/b', 'x');
+    const later = createMachine({
+      ...config,
+      on: { ...config.on, NEW: { actions: note } },
+      states: { ...config.states, open: { on: { PAY: { actions: note }, REFUND: { actions: note } } } },
+    } as never);
+    async function deploy(n: number) {
+      await restart({ ...ACTORS, 'a/b': later });
+      // A new owner offers dead letters first, so this note shows that it has finished.
+      await send('a/b', 'x', { type: 'NOTE', n });
+      await expect.poll(async () => (await read('x'))?.context.seen, PATIENT).toContain(n);
+      return (await read('x'))?.context.seen;
+    }
+    await actor.create();
+    // PAY is refused at once. REFUND is unknown at first, and is refused after the first deploy.
+    for (const type of ['PAY', 'REFUND', 'NEW']) await send('a/b', 'x', { type, n: type }, type);
+    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(3);
+    expect(await deploy(1)).toEqual(['NEW', 1]);
+    await actor.send({ type: 'OPEN' });
+    expect(await deploy(2)).toEqual(['NEW', 1, 2]);
+    await actor.retry();
+    await expectSeen('x', ['NEW', 1, 2, 'PAY', 'REFUND']);
+    expect(await sql('select from $schema.waiting_events')).toEqual([]);
+  });
+
   it('drops a duplicate that waits for longer than its key lasts', async () => {
     const { send, connect, read, expectSeen, client, sql } = await start(1);
     const actor = client.actor('a/b', 'x');
