@@ -1,19 +1,19 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { freshSeed } from '../../../src/host/entropy.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { etcdOptions } from '../../support/etcd.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { EtcdClient, type Message } from './etcd-client.ts';
 import { KEYS, RandomCalls } from './random-calls.ts';
 
-/** Sends the same random calls to a node and to a real etcd. `SEED=N` repeats a run. */
-const SEED = Number(process.env.SEED ?? freshSeed());
+/** Sends the same random calls to a node and to a real etcd. The soak draws a seed, and `SEED=N` repeats a run. */
+const SEED = Number(process.env.SEED ?? (SOAK ? freshSeed() : 804183854));
 const ROUNDS = 6 * MORE;
 const CALLS_PER_ROUND = 60;
 const PATIENCE = { timeout: 60_000 };
@@ -97,6 +97,10 @@ it.skipIf(!isInstalled('etcd'))(
     const [ours, theirs] = sides;
     const prng = new Prng(SEED);
     const calls = new RandomCalls(prng);
+    // etcd 3.4 can miss the first event of a watch from a compaction's revision:
+    // findings/etcd-watch-misses-a-compacted-deletion.sh.
+    const avoidsCompactions = execFileSync('etcd', ['--version']).includes('Version: 3.4');
+    const compactions = new Set<unknown>();
     const compare = async (path: string, request: object) => {
       const way = prng.pick(['call', 'call', 'post'] as const);
       const [got, wanted] = await Promise.all(sides.map((side) => side.send(way, path, request)));
@@ -109,14 +113,19 @@ it.skipIf(!isInstalled('etcd'))(
       for (const side of sides) side.replaceWatches();
       for (let i = 0; i < CALLS_PER_ROUND; i += 1) {
         const watch = calls.watch();
-        if (prng.chance(0.15)) await Promise.all(sides.map((side) => side.watch(watch)));
+        const isAvoided = avoidsCompactions && compactions.has((watch as Message).start_revision);
+        if (prng.chance(0.15) && !isAvoided) await Promise.all(sides.map((side) => side.watch(watch)));
         await compare(...calls.next());
       }
       // Now each watch gets further events, so one that has missed some cannot pass for a late one.
       await compare('kv/deleterange', { key: KEYS[0], range_end: btoa('\0') });
       for (const key of KEYS) await compare('kv/put', { key });
       await vi.waitFor(() => expect(ours.watched).toEqual(theirs.watched), { timeout: 20_000 });
-      for (let i = 0; i < 2; i += 1) await compare('kv/compaction', { revision: calls.recentRevision() });
+      for (let i = 0; i < 2; i += 1) {
+        const revision = calls.recentRevision();
+        compactions.add(revision);
+        await compare('kv/compaction', { revision });
+      }
     }
   },
 );
