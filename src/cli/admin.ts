@@ -244,7 +244,7 @@ async function askNode(
 function describe(answer: NodeAnswer): string {
   if ('nodes' in answer)
     return answer.nodes
-      .map((name) => (answer.unreachable.includes(name) ? `${name}  unreachable` : name))
+      .map((name) => (answer.unreachable.includes(name) ? `${name}  member, unreachable` : `${name}  member`))
       .join('\n');
   if ('founded' in answer) return answer.founded ? 'The cluster is founded.' : 'The cluster exists already.';
   return `The files of the node had ${formatBytes(answer.beforeBytes)}, and now have ${formatBytes(answer.afterBytes)}.`;

@@ -58,6 +58,7 @@ export async function acquire(
       const [predecessor] = ahead.sort((a, b) => b.created - a.created);
       if (predecessor === undefined) break;
       await awaitDeletion(connection, predecessor.key, lease.signal, signal);
+      if (signal?.aborted) throw abortedWait(name, signal);
     }
     // Another client may delete the key. If the watch fails, the next renewal still notices the end of the lease.
     awaitDeletion(connection, key, lease.signal).then(
@@ -88,5 +89,13 @@ function lostPlace(name: string): RequestFailed {
   return new RequestFailed(
     { type: 'lock', key: name, applied: false, status: 409, node: undefined, attempts: 1 },
     'its lease has ended while it waited; call lock again',
+  );
+}
+
+function abortedWait(name: string, { reason }: AbortSignal): RequestFailed {
+  return new RequestFailed(
+    { type: 'lock', key: name, applied: false, status: undefined, node: undefined, attempts: 1 },
+    'it was aborted while another client held the lock',
+    { cause: reason },
   );
 }

@@ -301,7 +301,9 @@ describe('maintenance', () => {
     const [n1, n2] = await startPair();
     await Promise.all([n1.stop(), n2.stop()]);
     const storage = await directoryStorage(n2.options.dataDir, 'lww-kv', () => {});
-    const { disk } = (await new Promise<unknown>((opened) => storage.open('n2', ['n1', 'n2'], opened))) as OpenedDisk;
+    const { disk } = (await new Promise<unknown>((opened) =>
+      storage.open('n2', ['n1', 'n2'], opened),
+    )) as OpenedDisk;
     disk.write({ type: 'store', changes: [], counters: { isFilled: false } });
     await storage.close();
     const node = await startConflictNode(n2.options);
@@ -365,7 +367,7 @@ describe('maintenance', () => {
     let n2 = await startConflictNode({ ...second, dataDir });
     await expect.poll(async () => (await ask(n2, 'GET /ready')).body.text, PATIENT).toContain('admin add n2');
     expect(await admin('add n2', n1)).toBe(0);
-    expect(print).toHaveBeenLastCalledWith('n1\nn2\n');
+    expect(print).toHaveBeenLastCalledWith('n1  member\nn2  member\n');
     await awaitReady(n2);
     expect(await admin('remove n1', n2)).toBe(0);
     await expect.poll(async () => (await ask(n1, 'GET /kv/k')).status, PATIENT).toBe(503);
