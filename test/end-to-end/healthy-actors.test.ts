@@ -79,9 +79,14 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=160`);
     await start('n1', HEALTHY).finally(() => vi.unstubAllEnvs());
     const ids = [...'abcdefghijklmnop'];
-    await Promise.all(ids.map((id) => client.actor('healthy', id).send({ type: 'WORK', work: 'render' })));
+    const gate = join(nodes.directory, 'gate');
+    const sent = Promise.all(
+      ids.map((id) => client.actor('healthy', id).send({ type: 'WORK', work: 'render', gate })),
+    );
+    await expect.poll(() => nodes.output('n1'), PATIENCE).toContain('it has filled the heap');
+    writeFileSync(gate, '');
+    await sent;
     await expect.poll(listStates, PATIENCE).toEqual(ids.map(() => 'succeeded'));
-    expect(nodes.output('n1')).toContain('it has filled the heap');
   });
 
   it.runIf(SOAK || store === 'Raft')('a step that a full heap has stalled runs again', async () => {

@@ -36,9 +36,10 @@ const WORK = {
     isThrashing = true;
     await sleep(300);
   },
-  /** Holds 16 MB for a second. */
-  async render() {
+  /** Holds 16 MB until the file `gate` exists, and then for a second. */
+  async render(gate: string) {
     const rows = new Array(2_000_000).fill(1);
+    while (!existsSync(gate)) await sleep(20);
     await sleep(1000);
     return rows.at(-1);
   },

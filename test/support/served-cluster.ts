@@ -120,12 +120,13 @@ export class ServedCluster {
 /** These ports are below the ephemeral range, from which any new connection could take one before its server listens. */
 const PORTS = { first: 12_000, count: 20_000 } as const;
 /** Test processes start at different places, and each counts up from there. */
-let portOffset = randomInt(PORTS.count);
+let portOffset = 2 * randomInt(PORTS.count / 2);
 
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
-    portOffset = (portOffset + 1) % PORTS.count;
+    // Leave a gap, because a node listens for peers on the port after its HTTP port by default.
+    portOffset = (portOffset + 2) % PORTS.count;
     const port = PORTS.first + portOffset;
     if (await isFree(port)) ports.push(port);
   }

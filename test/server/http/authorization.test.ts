@@ -387,7 +387,8 @@ it.skipIf(onPostgres())(
     expect([status, JSON.parse(text)]).toMatchObject([200, { value: null, context: null }]);
     expect(text).not.toContain(SECRET);
     hook = () => true;
-    expect((await ask('jo', first)).text).toContain(SECRET);
+    expect((await ask('jo', first)).text).not.toContain(SECRET);
+    expect((await ask('jo', ['GET', path])).text).toContain(SECRET);
   },
 );
 

@@ -28,7 +28,10 @@ function scripted(read: () => Promise<unknown[]>) {
     read,
     call: () => new Promise((resolve) => commits.push(() => resolve(true))),
     async rows(name: string, [keys, numbers]: [unknown[], unknown[]]) {
-      if (name === 'load_requests') lookups.push(...numbers);
+      if (name === 'load_requests') {
+        lookups.push(...numbers);
+        return keys.map(() => ({ outcome: null, is_acknowledged: false }));
+      }
       if (name === 'load_actors') return keys.map((one) => ({ name: one, view: null }));
       return name === 'highest_numbers' ? keys.map(() => ({ highest: 0 })) : [];
     },

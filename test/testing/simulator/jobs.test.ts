@@ -35,7 +35,7 @@ async function run(args: readonly string[], openPool = built) {
   return { code, printed, warned: warned.replace(/^\d+ of \d+ seeds\n/gm, '') };
 }
 
-/** The nodes of these compare so seldom that they do not agree in time: seeds 26 and 27 pass, 28 and 29 fail. */
+/** The nodes of these compare so seldom that they do not agree in time: seeds 27 and 28 pass, and 29 fails. */
 const FAILING = [
   '--workload',
   'lww-kv',
@@ -44,7 +44,7 @@ const FAILING = [
   '--time-limit',
   '1',
   '--seed',
-  '26',
+  '27',
 ];
 
 const PASSING = ['--seed', '1', '--test-count', '2', '--time-limit', '1'];
@@ -91,8 +91,8 @@ describe('actorum sim --jobs', () => {
       const alone = await run([...all, '--jobs', '1']);
       expect(alone.code).toBe(1);
       expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
-      expect(alone.printed).toContain(args.includes('--json') ? '"seed":28' : '--seed 28 ');
-      expect(alone.printed).not.toMatch(/seed"?[: ]29/);
+      expect(alone.printed).toContain(args.includes('--json') ? '"seed":29' : '--seed 29 ');
+      expect(alone.printed).not.toMatch(/seed"?[: ]30/);
       expect(await run([...all, '--jobs', '2'], answering(replyTo))).toEqual(alone);
       if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
     },
@@ -107,11 +107,11 @@ describe('actorum sim --jobs', () => {
     );
     expect(code).toBe(1);
     expect(printed).toMatch(
-      new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=28.*\\n$`, 'm'),
+      new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=29.*\\n$`, 'm'),
     );
-    expect(readFileSync(page, 'utf8')).toContain('--seed 28 ');
+    expect(readFileSync(page, 'utf8')).toContain('--seed 29 ');
     const alone = join(folder, 'alone.jsonl');
-    await run([...FAILING, '--seed', '28', '--trace', alone]);
+    await run([...FAILING, '--seed', '29', '--trace', alone]);
     const text = readFileSync(trace, 'utf8');
     expect(text.split('\n').length).toBeGreaterThan(50);
     expect(text).toBe(readFileSync(alone, 'utf8'));
