@@ -1,3 +1,4 @@
+import { join } from '../../../machines/clocks/version-vector.ts';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { monotonicMs, sleep } from '../../host/clock.ts';
 import { keyValueProtocol } from '../../protocol/messages.ts';
@@ -52,8 +53,7 @@ export async function checkDirectory(
       `start it with ${option} ${stored[field]}, or give it another directory`,
     );
   }
-  checkMembers(identity.cluster, cluster, node);
-  if (cluster !== null) await checkClusterId(cluster, node);
+  checkMembers(identity.cluster, cluster && (await confirmCluster(cluster, node)), node);
 }
 
 /** The option may lag behind changes of the members, but cannot make any. */
@@ -71,12 +71,17 @@ function checkMembers(initial: readonly string[], cluster: Cluster | null, node:
   );
 }
 
-/** Two clusters can have the same options. Only their random ids tell them apart. */
-async function checkClusterId(cluster: Cluster, node: StartingNode): Promise<void> {
-  const ids = await askPeers(cluster, node);
-  const strangers = [...ids].filter(([, id]) => id !== null);
-  if (strangers.length === 0 || strangers.some(([, id]) => id === cluster.id)) return;
-  const theirs = strangers.map(([name, id]) => `${name} to ${id}`).join(', ');
+/**
+ * Compares the cluster's id with that of the peers, because two clusters can have the same options.
+ * @returns the cluster with the latest members, which a restored directory may lack
+ */
+async function confirmCluster(cluster: Cluster, node: StartingNode): Promise<Cluster> {
+  const answers = await askPeers(cluster, node);
+  const same = [...answers.values()].find(({ id }) => id === cluster.id);
+  if (same !== undefined) return { ...cluster, memberships: join(cluster.memberships, same.memberships) };
+  const strangers = [...answers].filter(([, { id }]) => id !== null);
+  if (strangers.length === 0) return cluster;
+  const theirs = strangers.map(([name, { id }]) => `${name} to ${id}`).join(', ');
   throw new StorageError(
     'identity',
     `the directory belongs to another cluster than the running peers: it belongs to ${cluster.id}, and ${theirs}`,
@@ -84,15 +89,15 @@ async function checkClusterId(cluster: Cluster, node: StartingNode): Promise<voi
   );
 }
 
-/** Returns the cluster id of each peer that has answered. Stops at the first one that has the expected id. */
-async function askPeers(cluster: Cluster, node: StartingNode): Promise<ReadonlyMap<string, string | null>> {
-  const ids = new Map<string, string | null>();
-  const peers = listMembers(cluster).filter((name) => name !== node.id);
-  if (peers.length === 0) return ids;
+/** Returns the cluster of each peer that has answered. Stops at the first one that has the expected id. */
+async function askPeers(cluster: Cluster, node: StartingNode): Promise<ReadonlyMap<string, Cluster>> {
+  const answers = new Map<string, Cluster>();
+  const peers = [...new Set([...listMembers(cluster), ...node.members])].filter((name) => name !== node.id);
+  if (peers.length === 0) return answers;
   let wire: PeerWire | null = null;
   const transport = await node.connect((lines, from) => {
     for (const message of wire?.decode(lines, from) ?? []) {
-      if (message.type === 'gossip.hello') ids.set(from, message.metadata.id);
+      if (message.type === 'gossip.hello') answers.set(from, message.metadata);
     }
   });
   wire = new PeerWire(node.id, transport, keyValueProtocol('lww-kv'), new Streams());
@@ -108,9 +113,10 @@ async function askPeers(cluster: Cluster, node: StartingNode): Promise<ReadonlyM
   // The transport drops the question if it cannot connect.
   const isDown = (peer: string) => transport.peers().some(({ id, dropped }) => id === peer && dropped > 0);
   const isOver = () =>
-    [...ids.values()].includes(cluster.id) || peers.every((peer) => ids.has(peer) || isDown(peer));
+    [...answers.values()].some(({ id }) => id === cluster.id) ||
+    peers.every((peer) => answers.has(peer) || isDown(peer));
   const endMs = monotonicMs() + PROBE_MS;
   while (!isOver() && monotonicMs() < endMs) await sleep(POLL_MS);
   await transport.close();
-  return ids;
+  return answers;
 }

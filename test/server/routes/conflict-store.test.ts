@@ -349,6 +349,23 @@ describe('maintenance', () => {
     }
   });
 
+  it('restores a copy that is older than a member, with the present options', async () => {
+    const [first, second] = await pair();
+    const [dataDir, copy] = [join(makeFolder(), 'data'), join(makeFolder(), 'copy')];
+    await (await startConflictNode({ dataDir })).stop();
+    cpSync(dataDir, copy, { recursive: true });
+    const n1 = await startConflictNode({ dataDir, listen: first.cluster?.n1 });
+    const n2 = await startConflictNode(second);
+    await expect
+      .poll(() => ask(n1, 'POST /members', { add: ['n2'] }), PATIENT)
+      .toMatchObject({ status: 200 });
+    await awaitReady(n2);
+    await ask(n2, 'PUT /kv/k', 'a');
+    await n1.stop();
+    const restored = await vi.waitFor(() => startConflictNode({ ...first, dataDir: copy }), PATIENT);
+    await expect.poll(() => readValues(restored, 'k'), PATIENT).toEqual(['a']);
+  });
+
   it('adds a node and removes one', async () => {
     const log = captureLog();
     const print = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
