@@ -46,6 +46,8 @@ export class Ledger {
       await Promise.all(keys.map((key) => client.put(key, key)));
       for (const key of keys) this.#keys.set(key, { exists: true, position: 0 });
     }
+    // With these, a refill takes many messages, and a snapshot on Raft.
+    for (let count = 0; count < 8; count += 1) await client.put(`large-${count}`, 'x'.repeat(900_000));
     client.close();
   }
 

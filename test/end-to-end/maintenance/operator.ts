@@ -41,7 +41,7 @@ export abstract class Operator {
   async begin(): Promise<void> {
     this.members = [await this.planNode(), await this.planNode(), await this.planNode()];
     await this.found();
-    await this.fill();
+    await this.ledger.fill();
     await this.verify();
     this.ledger.start();
     await this.backUp();
@@ -75,10 +75,6 @@ export abstract class Operator {
   async awaitWrites(): Promise<void> {
     const { position } = this.ledger;
     await expect.poll(() => this.ledger.position, PATIENCE).toBeGreaterThan(position + 20);
-  }
-
-  protected fill(): Promise<void> {
-    return this.ledger.fill();
   }
 
   protected async planNode(): Promise<string> {

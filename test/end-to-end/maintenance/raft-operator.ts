@@ -1,5 +1,4 @@
 import { expect, vi } from 'vitest';
-import { connect } from '../../../src/client/index.ts';
 import { Operator, PATIENCE, type Procedures } from './operator.ts';
 
 /** With the default, a busy machine changes leaders so often that no snapshot is completed. */
@@ -19,14 +18,6 @@ export class RaftOperator extends Operator {
       'restore a backup': () => this.#restore(),
       'recover from the loss of a majority': () => this.#recover(),
     };
-  }
-
-  /** Also writes enough for a checkpoint, so that an empty node needs a snapshot. */
-  protected override async fill(): Promise<void> {
-    await super.fill();
-    const client = connect([this.pickUrl()], { deadlineMs: PATIENCE.timeout, timeoutMs: PATIENCE.timeout });
-    for (let count = 0; count < 8; count += 1) await client.put(`large-${count}`, 'x'.repeat(900_000));
-    client.close();
   }
 
   protected optionsOf(id: string): readonly string[] {
