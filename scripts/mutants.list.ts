@@ -322,8 +322,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an event that the code does not know is dropped',
     file: 'src/actors/owner/outbox.ts',
-    search: 'return { kept: [message.id] };',
-    replace: 'return { taken: [message.id] };',
+    search: 'null : { kept: [message.id] };',
+    replace: 'null : { taken: [message.id] };',
     test: 'test/actors/owner/outbox.test.ts',
     title: 'no event vanishes or arrives twice',
   },
