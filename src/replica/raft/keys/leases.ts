@@ -69,7 +69,7 @@ export class Leases {
     return this.#listNames(`${LEASED}${id}/`);
   }
 
-  /** Returns the TTL of a lease, and what is left of it as the leader knows. Both are 0 if it does not exist. */
+  /** Returns a lease's TTL, and its remaining time according to the leader. Both are 0 if it does not exist. */
   measure(id: string): { readonly ttlMs: number; readonly remainingMs: number } {
     const snapshot = this.#load(id);
     const { ttlMs, dueMs } = snapshot.context;
