@@ -130,6 +130,19 @@ const partsOfRxjs = {
     }),
 };
 
+/** Replaces the module that reads the SQL migrations with their texts. */
+const inlineMigrations = {
+  name: 'inline-migrations',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /migrations[/\\]index\.ts$/ }, ({ path }) => {
+      const texts = readdirSync(dirname(path))
+        .filter((name) => name.endsWith('.sql'))
+        .sort()
+        .map((name) => readFileSync(join(dirname(path), name), 'utf8'));
+      return { contents: `export const MIGRATION_TEXTS = ${JSON.stringify(texts)};` };
+    }),
+};
+
 // The executable is valid both as an ES module, as in the package, and as CommonJS. Node 21, and 22 before
 // 22.7, loads it as CommonJS when it is copied elsewhere. So its text has no `import` or `export` statements.
 // The check of the Node version runs first, in any version that can parse the file. The function is in
@@ -171,7 +184,7 @@ await build({
   entryPoints: modules,
   packages: 'external',
   splitting: true,
-  plugins: [partsOfRxjs],
+  plugins: [inlineMigrations, partsOfRxjs],
 });
 
 // esbuild puts the imports of chunks first. This one shares their first line, so that the source map stays right.

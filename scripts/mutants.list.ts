@@ -366,7 +366,7 @@ export const MUTANTS: readonly Mutant[] = [
   // Only the owner of a partition commits to it.
   {
     name: 'PostgreSQL commits without the fence',
-    file: 'src/stores/postgres/schema.ts',
+    file: 'src/stores/postgres/migrations/0001-initial.sql',
     search: 'where p.session = own) then return false; end if;',
     replace: 'where p.session = own) then null; end if;',
     test: 'test/stores/postgres/store.test.ts',

@@ -190,13 +190,13 @@ export class Database {
           throw this.#timeoutFailure ?? error;
         });
 
-  /** Calls a SQL function defined in schema.ts, and returns its scalar result. */
+  /** Calls a SQL function of the schema, and returns its scalar result. */
   async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
     const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
     return (row as { value: T }).value;
   }
 
-  /** Calls a set-returning SQL function defined in schema.ts, and returns its rows. */
+  /** Calls a set-returning SQL function of the schema, and returns its rows. */
   rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
     return query<Row>(`select * from ${formatCall(name, values)}`, values);
   }

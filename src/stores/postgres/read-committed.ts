@@ -5,7 +5,7 @@ const { prepareValue } = (pg as unknown as { utils: { prepareValue(value: unknow
 
 /**
  * Runs one statement in its own READ COMMITTED transaction, regardless of the database's default isolation level. The
- * SQL functions in schema.ts need that level: at a higher one, concurrent workers abort each other.
+ * SQL functions of the schema need that level: at a higher one, concurrent workers abort each other.
  *
  * BEGIN, the statement and COMMIT are sent in one write, so they cost one round trip, and a frozen worker holds no
  * lock. A session-level setting would not work through PgBouncer, and would affect an application's shared pool.

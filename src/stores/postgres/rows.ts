@@ -31,7 +31,7 @@ import { fmix32, hash } from '../../util/hash.ts';
 import { SEPARATOR } from './schema.ts';
 import { type Base, extendBase, formatDelta } from './step-views.ts';
 
-/** Converts between in-memory actor data and the rows of the tables defined in schema.ts. */
+/** Converts between in-memory actor data and the rows of the tables of the schema. */
 
 export const PARTITIONS = 256;
 

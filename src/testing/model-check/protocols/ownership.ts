@@ -321,7 +321,7 @@ function stepDatabase(database: Database, event: Event, rules: Rules): readonly 
   ];
 }
 
-/** The functions of src/stores/postgres/schema.ts. */
+/** The functions of src/stores/postgres/migrations/0001-initial.sql. */
 function execute(
   database: Database,
   statement: Statement,

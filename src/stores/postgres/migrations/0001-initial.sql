@@ -1,0 +1,865 @@
+-- The first schema of the PostgreSQL store. docs/postgres.md describes the tables, and schema.ts the placeholders.
+--
+-- Workers perform each write with a single function call. This makes the write one transaction, so a paused worker
+-- never holds a lock. PostgreSQL also caches query plans inside functions, even behind PgBouncer. Text values are
+-- escaped with toText from rows.ts.
+--
+-- Functions that return large rows stop after 4000000 bytes, which is PART_BYTES in schema.ts. Functions that return
+-- timer deadlines set extra_float_digits and cast with ::text::numeric, because a server may round doubles on output.
+
+create table store (
+  is_one boolean primary key default true check (is_one),
+  version int not null,
+  -- The name of the cluster, and the secret with which its workers authenticate each other.
+  cluster text not null,
+  secret text not null,
+  -- Commit indexes below this value date from before a restore, or from before the database lost commits.
+  floor bigint not null default 0,
+  -- The server run and WAL timeline on which the current sessions began.
+  server text,
+  timeline text,
+  -- copy_id changes when a dump is restored. skipped lists the commit index ranges left out at server changes.
+  copy_id text,
+  skipped int8range[] not null default '{}',
+  restore_id text not null default '',
+  -- The number of backup parts that the latest restore has loaded; -1 if it was aborted.
+  restore_parts int not null default -1,
+  -- The time at which the latest backup part arrived; null unless a restore is in progress.
+  restore_time timestamptz
+);
+
+-- Detects restored dumps. This row is never updated, so its xmin changes only when a dump is restored.
+create table marker (is_one boolean primary key default true check (is_one));
+insert into marker default values;
+
+create table sessions (
+  session text primary key,
+  process text not null,
+  worker text not null,
+  address text not null,
+  -- The version of actorum that the worker runs.
+  program text not null,
+  -- The fingerprints of the worker's machines, as JSON (see code.ts).
+  code text not null,
+  joined_at timestamptz not null default clock_timestamp(),
+  expires_at timestamptz not null,
+  ended_at timestamptz,
+  -- The lease duration; null once the lease has certainly expired. A lease can outlast its session, for reads.
+  lease interval,
+  -- The start time of the server that granted the lease. awaited_by is that of a later server waiting for it to end.
+  granted_by timestamptz not null default pg_postmaster_start_time(),
+  awaited_by timestamptz,
+  -- The index of the session's latest commit. The next commit must present it, so that none is skipped.
+  last_index bigint not null,
+  full_mailboxes json not null default '[]'
+) with (fillfactor = 30);
+create index on sessions (joined_at) where ended_at is null;
+create index on sessions (ended_at) where ended_at is not null;
+create index on sessions (joined_at) where lease is not null;
+
+create table partitions (
+  partition smallint primary key,
+  session text,
+  epoch bigint not null default 0,
+  -- The commit index of the latest actor deletion whose tombstone has been purged from the table steps.
+  purged_index bigint not null default 0
+) with (fillfactor = 50);
+insert into partitions select generate_series(0, 255);
+
+create table actor_rows (
+  index bigint not null,
+  -- The index at which the actor was created. Its history has the steps with index >= born and number >= first_step.
+  born bigint not null,
+  first_step bigint not null,
+  next_step bigint not null,
+  since_ms bigint not null,
+  due_ms double precision,
+  partition smallint not null,
+  needs_recovery boolean not null,
+  name text collate "C" primary key,
+  summary text collate "C" not null,
+  view text not null,
+  details text not null,
+  -- The summary and the indexed fields, as the JSON of an EncodedListing.
+  listing text not null
+) with (fillfactor = 70);
+-- These indexes are partial, so that the planner cannot pick one of them for a lookup by name and scan it whole.
+create index on actor_rows (summary, name) where summary is not null;
+create index on actor_rows (summary, since_ms, name) where summary is not null;
+create index on actor_rows (due_ms, name) where due_ms is not null;
+create index on actor_rows (partition) where needs_recovery;
+
+-- Counts actors by type and summary (state, status, version). Each worker updates its own shard, to avoid locks.
+create table summaries (
+  type text collate "C",
+  summary text collate "C",
+  shard smallint,
+  count bigint not null,
+  status text not null,
+  -- The JSON of the ActorSummary.
+  content text not null,
+  primary key (type, summary, shard)
+) with (fillfactor = 50);
+
+-- The secondary indexes that machines declare in meta.indexes. src/protocol/index-entries.ts has the format.
+create table index_entries (entry text collate "C" primary key);
+
+-- The steps of all actors, for histories and streams. The deletion of an actor is a step with the number -1.
+create table steps (
+  index bigint,
+  number bigint not null,
+  before bigint not null,
+  name text collate "C",
+  cause text not null,
+  view text not null,
+  emitted text not null,
+  -- If base is set, view holds only a delta from the step with that index, and length is the full view's length.
+  base bigint,
+  length int,
+  primary key (name, index)
+);
+
+-- An actor's data up to index that sweep removes when it is due: 'steps' numbered below first_step, the 'tombstone' of
+-- its deletion, or the 'outcomes' in its idempotency records. Steps wait, so that slow streams can catch up.
+create table garbage (
+  due timestamptz not null,
+  index bigint,
+  first_step bigint,
+  partition smallint not null,
+  name text collate "C",
+  kind text,
+  primary key (index, name, kind)
+);
+create index on garbage (due);
+
+-- Idempotency records, by client id (key) and request number. In the row with the number -1, index holds the number
+-- below which the client has acknowledged all answers. A long client id is kept in series, and key has its hash.
+-- actor is set if outcome holds data of that actor.
+create table requests (
+  number bigint,
+  index bigint not null,
+  hash bigint not null,
+  expires_at timestamptz not null,
+  key text collate "C",
+  series text,
+  outcome text not null,
+  actor text collate "C",
+  primary key (key, number)
+);
+create index on requests (expires_at);
+create index on requests (actor, index) where actor is not null;
+
+-- Pending messages between actors. epoch is that of the last owner that has counted the message, characters is the
+-- length of the event, and is_undelivered marks a dead letter. client_id names the idempotency record of its key.
+create sequence outbox_position;
+create table outbox (
+  position bigint not null,
+  index bigint not null,
+  epoch bigint not null default 0,
+  place int not null,
+  characters int not null,
+  partition smallint not null,
+  is_undelivered boolean not null default false,
+  id text collate "C" primary key,
+  receiver text collate "C" not null,
+  message text not null,
+  client_id text collate "C"
+);
+-- These indexes are partial, so that the planner cannot pick one of them for a lookup by id and scan it whole.
+create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
+create index on outbox (receiver, is_undelivered, position, index, place) where receiver is not null;
+create index on outbox (position) where position > 0;
+create index on outbox using hash (client_id) where client_id is not null;
+
+create function highest_index() returns bigint language plpgsql stable $settings as $$ begin
+  return greatest((select floor from store where is_one), (select max(last_index) from sessions));
+end $$;
+
+create function end_sessions(ended text[]) returns void language plpgsql $settings as $$ begin
+  update sessions set ended_at = clock_timestamp() where session = any(ended) and ended_at is null;
+  update partitions set session = null where session = any(ended);
+end $$;
+
+create function end_leases(ended text[]) returns void language plpgsql $settings as $$ begin
+  if ended = '{}' then return; end if;
+  perform end_sessions(ended);
+  update sessions set lease = null where session = any(ended);
+end $$;
+
+-- Reports whether a lease granted by a previous server may still be valid, so that a worker could still read from that
+-- server. The two clocks may differ, so this server waits for the full duration of each such lease.
+create function awaits_leases() returns boolean language plpgsql $settings as $$ begin
+  update sessions set awaited_by = pg_postmaster_start_time(), expires_at = clock_timestamp() + lease
+    where lease is not null and pg_postmaster_start_time() not in (granted_by, coalesce(awaited_by, granted_by));
+  perform end_leases(array(
+    select session from sessions where lease is not null and awaited_by is not null and expires_at < clock_timestamp()));
+  return exists(select from sessions where lease is not null and awaited_by is not null);
+end $$;
+
+create function abort_restore() returns void language plpgsql $settings as $$ begin
+  truncate actor_rows, summaries, index_entries, steps, garbage, requests;
+  -- Delete only the restored messages, which have position 0. Applications may have sent others during the restore.
+  delete from outbox where position = 0;
+  update store set restore_time = null, restore_parts = -1 where is_one;
+end $$;
+
+create function topology() returns json language plpgsql stable $settings as $$ begin
+  return (select json_build_object(
+    'version', version, 'cluster', cluster, 'nowMs', round(extract(epoch from clock_timestamp()) * 1000),
+    'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
+    'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
+    'sessions', (select coalesce(json_agg(json_build_object(
+        'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
+      from sessions where ended_at is null),
+    'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
+end $$;
+
+create function present_copy() returns text language plpgsql stable $settings as $$ begin
+  return concat_ws(' ', (select xmin from marker where is_one), 'store'::regclass::oid,
+    (select oid from pg_database where datname = current_database()));
+end $$;
+
+-- Identifies this run of the server and this copy of the tables. Commits can be lost only when it changes.
+create function present_server() returns text language plpgsql stable $settings as $$ begin
+  return concat_ws(' ', (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint, present_copy());
+end $$;
+
+-- Returns the server's WAL timeline, which changes after a promotion or a point-in-time recovery. Returns null if the
+-- server does not expose its WAL.
+create function present_timeline() returns text language plpgsql $settings as $$ begin
+  return left(pg_walfile_name(pg_current_wal_lsn()), 8);
+exception when others then return null;
+end $$;
+
+-- Returns a position behind all messages, and moves the sequence there. Logical replication does not copy its value.
+create function realign_position() returns bigint language plpgsql $settings as $$
+declare
+  highest constant bigint := coalesce((select max(position) from outbox where position > 0), 0);
+  drawn bigint;
+begin
+  loop
+    drawn := nextval('outbox_position');
+    if drawn > highest then return drawn; end if;
+    perform setval('outbox_position', highest);
+  end loop;
+end $$;
+
+-- Starts a worker's session. If the worker must retry later, returns the reason as a string. To detect lost commits,
+-- the worker passes its latest confirmed commit (known_index) and its previous session (null if that had none).
+create function join_cluster(
+  own text, own_process text, own_worker text, own_address text, own_program text, own_code text, lease_ms int,
+  known_session text, known_index bigint
+) returns json language plpgsql $settings as $$
+declare
+  state store;
+  has_lost boolean;
+  is_copy boolean;
+  used bigint;
+  clock bigint;
+  first_index bigint;
+  restoring constant json := '"the cluster is restoring a backup"';
+begin
+  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  select * into state from store where is_one for update;
+  -- The row is missing while pg_restore is still loading this table.
+  if not found then return restoring; end if;
+  is_copy := coalesce(state.copy_id <> present_copy(), false);
+  -- The current time in microseconds, capped at the year 2112 so that a wrong clock cannot push indexes above 2^53.
+  clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
+  if state.restore_time > clock_timestamp() - interval '10 seconds' then return restoring; end if;
+  if state.restore_time is not null then perform abort_restore(); end if;
+  perform end_leases(array(select session from sessions where lease is not null and process = own_process));
+  if awaits_leases() then return '"the database has a new server, which waits until the leases of the old one have ended"'; end if;
+  has_lost := known_index <@ any(state.skipped) or known_index > case when known_session is null then highest_index()
+    else coalesce((select last_index from sessions where session = known_session), 0) end;
+  if state.server <> present_server() or (has_lost and state.floor <= known_index) then
+    -- Skip ahead, because clients may have seen the indexes of lost commits, which must not be reused. New indexes
+    -- start at the time in microseconds. Indexes grow more slowly than that, so it exceeds all lost ones unless the
+    -- clock was set back. Two restores of the same backup also get different indexes this way.
+    perform end_sessions(array(select session from sessions where ended_at is null));
+    used := greatest(highest_index(), known_index);
+    first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
+    update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
+      floor = case when has_lost or is_copy then first_index else floor end where is_one;
+  end if;
+  perform realign_position();
+  if has_function_privilege('public', 'send'::regproc, 'execute') then revoke execute on function send from public; end if;
+  update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
+  insert into sessions (session, process, worker, address, program, code, lease, expires_at, last_index) values (
+    own, own_process, own_worker, own_address, own_program, own_code, lease_ms * interval '1 ms',
+    clock_timestamp() + lease_ms * interval '1 ms', coalesce(first_index, highest_index()));
+  return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', has_lost,
+    'isCopy', is_copy, 'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
+end $$;
+
+create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json language plpgsql $settings as $$ begin
+  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes
+    where session = own and ended_at is null and last_index >= known_index
+      and present_server() = (select server from store where is_one);
+  if not found then return null; end if;
+  perform end_leases(array(
+    select session from sessions where lease is not null and expires_at < clock_timestamp() for update skip locked));
+  return topology();
+end $$;
+
+create function acquire(own text, share int) returns json language plpgsql $settings as $$ begin
+  update sessions set last_index = last_index where session = own and ended_at is null;
+  if not found then return null; end if;
+  update partitions set session = own, epoch = epoch + 1 where partition = any(array(
+    select partition from partitions where session is null order by partition
+    limit greatest(0, share - (select count(*) from partitions where session = own)) for update skip locked));
+  return json_build_object('index', highest_index(), 'claims', (
+    select coalesce(json_agg(json_build_array(partition, epoch) order by partition), '[]') from partitions where session = own));
+end $$;
+
+create function release(own text, released smallint[], epochs bigint[]) returns void language plpgsql $settings as $$ begin
+  update partitions p set session = null from unnest(released, epochs) r (partition, epoch)
+    where p.partition = r.partition and p.epoch = r.epoch and p.session = own;
+end $$;
+
+-- Each text argument holds all fields of all its rows, joined by SEPARATOR of schema.ts. Writes.lists in rows.ts builds
+-- them.
+create function write(batch_position bigint,
+  new_rows text, deleted text, counts text, new_steps text, old_steps text, new_requests text, sent text,
+  taken text, kept text, discarded text, old_entries text, new_entries text) returns void language plpgsql $settings as $$
+declare
+  fields text[];
+begin
+  if new_rows is not null then
+    fields := string_to_array(new_rows, E'\x01,');
+    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing)
+    select fields[at + 0], fields[at + 1]::smallint, fields[at + 2]::bigint, fields[at + 3]::bigint,
+      fields[at + 4]::bigint, fields[at + 5]::bigint, fields[at + 6]::bigint, nullif(fields[at + 7], '')::float8,
+      fields[at + 8]::boolean, fields[at + 9], fields[at + 10], fields[at + 11], fields[at + 12]
+    from generate_series(1, cardinality(fields), 13) at
+    on conflict (name) do update set
+      index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
+      since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
+      summary = excluded.summary, view = excluded.view, details = excluded.details, listing = excluded.listing;
+  end if;
+  if deleted is not null then
+    fields := string_to_array(deleted, E'\x01,');
+    delete from actor_rows where name = any(fields);
+  end if;
+  if counts is not null then
+    fields := string_to_array(counts, E'\x01,');
+    insert into summaries (type, summary, shard, count, status, content)
+    select fields[at + 0], fields[at + 1], fields[at + 2]::smallint, fields[at + 3]::bigint, fields[at + 4],
+      fields[at + 5]
+    from generate_series(1, cardinality(fields), 6) at
+    on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
+  end if;
+  if old_entries is not null then
+    fields := string_to_array(old_entries, E'\x01,');
+    delete from index_entries where entry = any(fields);
+  end if;
+  if new_entries is not null then
+    insert into index_entries select unnest(string_to_array(new_entries, E'\x01,'));
+  end if;
+  if new_steps is not null then
+    fields := string_to_array(new_steps, E'\x01,');
+    insert into steps (name, index, number, before, cause, view, emitted, base, length)
+    select fields[at + 0], fields[at + 1]::bigint, fields[at + 2]::bigint, fields[at + 3]::bigint, fields[at + 4],
+      fields[at + 5], fields[at + 6], nullif(fields[at + 7], '')::bigint, nullif(fields[at + 8], '')::int
+    from generate_series(1, cardinality(fields), 9) at;
+  end if;
+  if old_steps is not null then
+    fields := string_to_array(old_steps, E'\x01,');
+    insert into garbage (name, partition, index, first_step, kind, due)
+    select fields[at + 0], fields[at + 1]::smallint, fields[at + 2]::bigint, nullif(fields[at + 3], '')::bigint,
+      fields[at + 4], now() + fields[at + 5]::interval
+    from generate_series(1, cardinality(fields), 6) at;
+  end if;
+  if new_requests is not null then
+    fields := string_to_array(new_requests, E'\x01,');
+    insert into requests (key, series, number, index, hash, outcome, actor, expires_at)
+    select fields[at + 0], nullif(fields[at + 1], ''), fields[at + 2]::bigint, fields[at + 3]::bigint,
+      fields[at + 4]::bigint, fields[at + 5], nullif(fields[at + 6], ''),
+      now() + fields[at + 7]::bigint * interval '1 ms'
+    from generate_series(1, cardinality(fields), 8) at on conflict do nothing;
+  end if;
+  if kept is not null then
+    fields := string_to_array(kept, E'\x01,');
+    for at in 1 .. cardinality(fields) by 2 loop
+      update outbox set is_undelivered = true,
+        message = case fields[at + 1] when 'refused' then left(message, -1) || ',"isRefused":true}' else message end
+      where id = fields[at];
+    end loop;
+  end if;
+  -- Discard before inserting this commit's new messages, which the receiver's owner has not seen and must keep.
+  if discarded is not null then
+    fields := string_to_array(discarded, E'\x01,');
+    for at in 1 .. cardinality(fields) by 2 loop
+      delete from outbox where receiver = fields[at] and is_undelivered;
+      if fields[at + 1] = 'all' then delete from outbox where receiver = fields[at]; end if;
+    end loop;
+  end if;
+  if sent is not null then
+    fields := string_to_array(sent, E'\x01,');
+    insert into outbox (position, id, receiver, partition, index, place, characters, is_undelivered, message, client_id)
+    select batch_position, fields[at + 0], fields[at + 1], fields[at + 2]::smallint, fields[at + 3]::bigint,
+      fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean, fields[at + 7], nullif(fields[at + 8], '')
+    from generate_series(1, cardinality(fields), 9) at;
+  end if;
+  if taken is not null then
+    fields := string_to_array(taken, E'\x01,');
+    delete from outbox where id = any(fields);
+  end if;
+end $$;
+
+-- Commits the changes with indexes above previous, up to latest. Returns false if the session or a partition was lost.
+-- A retry changes no data. It still updates the session row, so it returns only once the first call is durable.
+create function commit_changes(
+  own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[],
+  new_rows text, deleted text, counts text, new_steps text, old_steps text, new_requests text, sent text,
+  taken text, kept text, discarded text, old_entries text, new_entries text
+) returns boolean language plpgsql $settings as $$
+declare
+  stored bigint;
+begin
+  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  -- Lock the session, so that no other worker can take its partitions during this commit.
+  select last_index into stored from sessions
+    where session = own and ended_at is null and granted_by = pg_postmaster_start_time() for no key update;
+  if stored is distinct from latest then
+    if stored is distinct from previous or cardinality(touched) <> (
+      select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
+      where p.session = own) then return false; end if;
+    perform write(case when sent is not null then nextval('outbox_position') end, new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken, kept, discarded, old_entries, new_entries);
+  end if;
+  update sessions set last_index = latest, expires_at = clock_timestamp() + lease_ms * interval '1 ms' where session = own;
+  return true;
+end $$;
+
+-- Loads actors by name, and stops early at a size limit. A missing actor has null columns. has_keys is true if the
+-- actor has idempotency records for keys that callers chose. The result lists its columns, because using the table's
+-- row type would make a call wait for a lock before lock_timeout applies.
+create function load_actors(names text[]) returns table (
+  name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
+  due_ms numeric, needs_recovery boolean, summary text, view text, details text, listing text
+) language plpgsql stable $settings set extra_float_digits = 3 as $$
+declare
+  bytes int := 0;
+begin
+  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing in
+    select n.name,
+      coalesce((select starts_with(key, n.name || E'\n') from requests where key > n.name || E'\n' order by key limit 1), false),
+      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary, a.view, a.details, a.listing
+    from unnest(names) n (name) left join lateral (select * from actor_rows a where a.name = n.name offset 0) a on true
+  loop
+    return next;
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details) + octet_length(listing), 0);
+    exit when bytes >= 4000000;
+  end loop;
+end $$;
+
+-- Returns the view of a step, or null if the step is trimmed or damaged.
+create function intact_view(actor text, step_index bigint) returns text language plpgsql stable $settings as $$ begin
+  return (select case when s.base is null then s.view else $schema.apply_delta(
+  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end from steps s where s.name = actor and s.index = step_index);
+exception when data_corrupted then return null;
+end $$;
+
+-- Looks up idempotency records, with one row for each request, and stops early at a size limit. outcome is null if there
+-- is no record. view is set if it was too large for the record, and the history still has it.
+create function load_requests(keys text[], numbers bigint[])
+returns table (index bigint, hash bigint, outcome text, view text, is_acknowledged boolean) language plpgsql stable $settings as $$
+declare
+  bytes int := 0;
+begin
+  -- An outcome without its view ends with the list of emitted events; see encodeOutcome in rows.ts.
+  for index, hash, outcome, view, is_acknowledged in
+    select r.index, r.hash, r.outcome, case when right(r.outcome, 1) = ']' then intact_view(r.actor, r.index) end,
+      exists(select from requests f where f.key = k.key and f.number = -1 and f.index > k.number offset 0)
+    from unnest(keys, numbers) k (key, number)
+    left join lateral (select * from (
+  select r.key, r.series, r.number, r.index, r.hash, r.expires_at, a.name as actor,
+    case when r.actor is not null and a.name is null then case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"takes":[]}}'
+  else '2 []{"value":null,"status":"stopped","context":null,"output":null}' end else r.outcome end as outcome
+  from $schema.requests r left join lateral (
+    select name from $schema.actor_rows where name = r.actor and born <= r.index offset 0) a on true) v where key = k.key and number = k.number offset 0) r on true
+  loop
+    return next;
+    bytes := bytes + coalesce(octet_length(outcome), 0) + coalesce(octet_length(view), 0);
+    exit when bytes >= 4000000;
+  end loop;
+end $$;
+
+-- Returns, for each client, the highest request number that has an idempotency record or was acknowledged.
+create function highest_numbers(keys text[]) returns table (highest bigint) language plpgsql stable $settings as $$ begin
+  return query
+    select greatest(0, (select max(number) from requests r where r.key = k.key),
+      (select index - 1 from requests r where r.key = k.key and number = -1))
+    from unnest(keys) with ordinality k (key, place) order by place;
+end $$;
+
+-- Records that a partition's owner has counted these outbox messages, by setting their epoch to the owner's.
+create function mark_messages(known text[], known_epochs bigint[]) returns void language plpgsql $settings as $$
+declare
+  marks jsonb := jsonb_object(known, known_epochs::text[]);
+begin
+  update outbox o set epoch = (marks ->> o.id)::bigint where o.id = any(known) and o.epoch < (marks ->> o.id)::bigint;
+end $$;
+
+-- Returns the outbox messages that the current owner has not counted yet, without their events. Owners mark messages
+-- oldest first, so a higher epoch means an older message. Partitions are read in random order, so that none starves.
+-- Marks are used because a cursor could skip a transaction that commits late.
+create function find_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
+returns table (id text, receiver text, characters int, is_undelivered boolean) language plpgsql $settings as $$ begin
+  perform mark_messages(known, known_epochs);
+  return query
+    select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
+      select o.id, o.receiver, o.characters, o.is_undelivered from outbox o
+      where o.partition = h.partition and o.epoch < h.epoch
+      order by o.epoch desc, o.position, o.index, o.place limit most) o
+    limit most;
+end $$;
+
+-- Returns a receiver's oldest messages after after_id, limited by count (most) and by total size (most_characters). If
+-- own_epoch is given, only messages marked with that epoch are returned.
+create function oldest_messages(
+  name text, undelivered boolean, after_id text, own_epoch bigint, most int, most_characters int
+) returns setof text language plpgsql stable $settings as $$
+declare
+  previous record;
+  found_one record;
+  total int := 0;
+begin
+  select o.position, o.index, o.place into previous from outbox o where o.id = after_id;
+  for found_one in
+    select o.message, o.characters from outbox o
+    where o.receiver = name and o.is_undelivered = undelivered and o.epoch + 0 = coalesce(own_epoch, o.epoch)
+      and (o.position, o.index, o.place) > (coalesce(previous.position, -1), coalesce(previous.index, 0), coalesce(previous.place, 0))
+    order by o.position, o.index, o.place limit most
+  loop
+    return next found_one.message;
+    total := total + found_one.characters;
+    exit when total >= most_characters;
+  end loop;
+end $$;
+
+-- Reads the messages of several receivers, as one JSON array each. Stops early at a size limit.
+create function read_messages(
+  known text[], known_epochs bigint[], names text[], undelivered boolean[], after_ids text[], epochs bigint[],
+  limits int[], lengths int[]
+) returns table (messages text) language plpgsql $settings as $$
+declare
+  bytes int := 0;
+begin
+  perform mark_messages(known, known_epochs);
+  for i in 1 .. cardinality(names) loop
+    messages := '[' || array_to_string(array(
+      select oldest_messages(names[i], undelivered[i], after_ids[i], epochs[i], limits[i], lengths[i])), ',') || ']';
+    return next;
+    bytes := bytes + octet_length(messages);
+    exit when bytes >= 4000000;
+  end loop;
+end $$;
+
+-- Returns the due timers that sort after (after_ms, after_name), plus the first timer that is not due yet.
+create function due_timers(held smallint[], after_ms double precision, after_name text, now_ms double precision, most int)
+returns table (name text, due_ms numeric) language plpgsql stable $settings set extra_float_digits = 3 as $$ begin
+  for name, due_ms in
+    select a.name, a.due_ms::text::numeric from actor_rows a
+    where a.due_ms is not null and (a.due_ms, a.name) > (after_ms, after_name) and a.partition + 0 = any(held)
+    order by a.due_ms, a.name limit most + 1
+  loop
+    return next;
+    exit when due_ms > now_ms;
+  end loop;
+end $$;
+
+-- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain. All
+-- transactions that called send before settled_ms have ended, so only records that expired before then are deleted.
+create function sweep(floor_keys text[], floor_series text[], floors bigint[], settled_ms bigint, most int)
+returns boolean language plpgsql $settings as $$
+declare
+  old garbage;
+  oldest_base bigint;
+  swept int := 0;
+  erased int := 0;
+  changed int;
+  expired tid[];
+  cancelled tid[];
+begin
+  insert into requests select -1, f.floor, 0, now() + interval '1 hour', f.key, f.series, ''
+    from unnest(floor_keys, floor_series, floors) f (key, series, floor)
+    order by f.key on conflict (key, number) do update set index = greatest(requests.index, excluded.index), expires_at = excluded.expires_at;
+  for place in 1 .. cardinality(floor_keys) loop
+    delete from requests where key = floor_keys[place] and number between 0 and floors[place] - 1;
+  end loop;
+  expired := array(
+    select ctid from requests where expires_at < least(now(), to_timestamp(settled_ms / 1000.0))
+    order by expires_at limit most for update skip locked);
+  -- A key lasts while a duplicate of its event is in the outbox. The update changes the ctid, so the row is not deleted.
+  update requests r set expires_at = now() + interval '1 minute'
+    where ctid = any(expired) and exists(select from outbox where client_id = coalesce(r.series, r.key) offset 0);
+  delete from requests where ctid = any(expired);
+  -- Only one worker at a time runs the rest, so that two cannot deadlock.
+  if not pg_try_advisory_xact_lock('garbage'::regclass::oid::bigint) then return cardinality(expired) = most; end if;
+  for old in delete from garbage where ctid = any(array(select ctid from garbage where due < now() order by due limit most)) returning *
+  loop
+    swept := swept + 1;
+    if old.kind = 'outcomes' then
+      update requests r set outcome = case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"takes":[]}}'
+  else '2 []{"value":null,"status":"stopped","context":null,"output":null}' end, actor = null where ctid = any(array(
+        select ctid from requests where actor = old.name and index <= old.index limit most - erased));
+      get diagnostics changed = row_count;
+      erased := erased + changed;
+      if exists(select from requests where actor = old.name and index <= old.index) then insert into garbage select old.*; end if;
+    elsif old.kind = 'steps' then
+      -- Keep any step that a remaining step's delta is based on, and all later steps, so that streams see no gap.
+      select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
+      delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
+    else
+      delete from steps where name = old.name and index = old.index;
+      update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
+    end if;
+  end loop;
+  -- An actor may be counted into a state in one shard, and out of it in another. So delete rows whose counts add up to
+  -- 0. Lock them first, and delete them in a second statement, which sees the locked versions.
+  cancelled := array(
+    select ctid from (
+      select ctid, count, sum(count) over (partition by type, summary) total from (
+        select s.* from (
+          select type, summary, sum(count) total from summaries group by type, summary having sum(count) = 0 or bool_or(count = 0)) g,
+        lateral (
+          select ctid, * from summaries where type = g.type and summary = g.summary and 0 in (count, g.total)
+          for update skip locked) s) locked) summed
+    where 0 in (count, total));
+  delete from summaries where ctid = any(cancelled);
+  delete from sessions where ended_at < now() - interval '7 days' and last_index < highest_index();
+  return most in (cardinality(expired), swept, erased);
+end $$;
+
+-- Rebuilds a step's view from its base and a delta. The delta is 8 hex digits of the result's SHA-256, followed by a
+-- JSON array of literal strings and byte ranges of the base.
+create function apply_delta(base text, delta text) returns text language plpgsql stable as $$
+declare
+  source bytea := convert_to(base, 'UTF8');
+  built bytea;
+begin
+  select string_agg(case json_typeof(piece) when 'string' then convert_to(piece #>> '{}', 'UTF8')
+      else substr(source, (piece ->> 0)::int + 1, (piece ->> 1)::int - (piece ->> 0)::int) end, '' order by place)
+    into built from json_array_elements(substr(delta, 9)::json) with ordinality p (piece, place);
+  if left(encode(sha256(built), 'hex'), 8) is distinct from left(delta, 8) then
+    raise 'a step of a history is damaged: its rebuilt state has a wrong checksum' using errcode = 'XX001';
+  end if;
+  return convert_from(built, 'UTF8');
+end $$;
+
+-- Raises an error unless this server granted the session's lease and no restore is in progress. Every read calls it in
+-- the same statement, because after a failover a worker's connections may lead to different servers.
+create function is_serving(own text) returns boolean language plpgsql stable $settings as $$ begin
+  if pg_is_in_recovery() then raise 'it is a standby' using errcode = '25006'; end if;
+  if (select restore_time from store where is_one) is not null then raise 'it is restoring a backup' using errcode = '55000'; end if;
+  perform from sessions where session = own and lease is not null and granted_by = pg_postmaster_start_time();
+  if not found then raise 'this worker has no lease on that server' using errcode = '55000'; end if;
+  return true;
+end $$;
+
+-- Returns, for each actor, a commit index from which to start a stream. All committed steps of the actor are at or
+-- below that index, and all future steps will be above it.
+create function positions(names text[], homes smallint[]) returns table (place bigint, "position" bigint) language plpgsql stable $settings as $$ begin
+  return query
+    select n.place, greatest((select floor from store where is_one), p.purged_index,
+      (select last_index from sessions s where s.session = p.session),
+      (select index from actor_rows a where a.name = n.name), (select max(index) from steps s where s.name = n.name))
+    from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition);
+end $$;
+
+-- Reads actors for clients. undelivered counts an actor's dead letters, and oldest lists the oldest ones as JSON.
+create function read_actors(names text[], homes smallint[], most int, most_characters int) returns table (
+  "position" bigint, index bigint, since_ms bigint, view text, details text, listing text, undelivered bigint, oldest text
+) language plpgsql stable $settings as $$
+declare
+  bytes int := 0;
+  own text;
+begin
+  for own, "position", index, since_ms, view, details, listing, undelivered in
+    select names[p.place], p.position, a.index, a.since_ms, a.view, a.details, a.listing,
+      (select count(*) from outbox o where o.receiver = names[p.place] and o.is_undelivered)
+    from positions(names, homes) p
+    left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
+  loop
+    oldest := '[]';
+    if undelivered > 0 then
+      oldest := '[' || array_to_string(array(select oldest_messages(own, true, null, null, most, most_characters)), ',') || ']';
+    end if;
+    return next;
+    bytes := bytes + coalesce(octet_length(view) + octet_length(details) + octet_length(listing), 0) + octet_length(oldest);
+    exit when bytes >= 4000000;
+  end loop;
+end $$;
+
+-- For each stream: whether all steps after its index still exist (is_complete), and whether there is no newer step
+-- (is_current).
+create function check_streams(names text[], homes smallint[], cursors bigint[])
+returns table ("position" bigint, is_complete boolean, is_current boolean) language plpgsql stable $settings as $$ begin
+  return query
+    select p.position,
+      w.cursor between (select floor from store where is_one) and (select highest_index())
+      and not w.cursor <@ any((select skipped from store where is_one)::int8range[]) and w.cursor >= coalesce(
+        nullif(coalesce(later.before, (select index from actor_rows a where a.name = w.name)), 0),
+        (select purged_index from partitions where partition = w.partition)),
+      later.before is null
+    from unnest(names, homes, cursors) with ordinality w (name, partition, cursor, place)
+    join positions(names, homes) p using (place)
+    left join lateral (select before from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 1) later on true
+    order by w.place;
+end $$;
+
+-- Returns the next steps of each stream, up to 100 steps or about 1 MB each. If the database has lost commits since a
+-- stream began, the column before shows a gap, which ends that stream.
+create function next_steps(names text[], cursors bigint[])
+returns table (place bigint, index bigint, before bigint, view text, emitted text) language plpgsql stable $settings as $$
+declare
+  bytes int := 0;
+begin
+  for place, index, before, view, emitted in
+    select w.place, s.index, greatest(s.before, (select floor from store where is_one)), case when s.base is null then s.view else $schema.apply_delta(
+  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end, s.emitted
+    from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
+      select s.*, sum(coalesce(s.length, octet_length(s.view)) + octet_length(s.emitted)) over (
+        order by s.index rows between unbounded preceding and 1 preceding) earlier
+      from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
+    where coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
+  loop
+    return next;
+    bytes := bytes + octet_length(view) + octet_length(emitted);
+    exit when bytes >= 4000000;
+  end loop;
+end $$;
+
+-- Converts text to jsonb. U+0000 and lone surrogates, which jsonb rejects, become U+FFFD. Other errors give null.
+create function as_jsonb(given text) returns jsonb language plpgsql immutable strict as $$ begin
+  return given::jsonb;
+exception when data_exception or program_limit_exceeded then
+  begin
+    return regexp_replace(replace(given, E'\\\\', E'\\u005c'), E'\\\\u(0000|d[89a-f]..)', '�', 'g')::jsonb;
+  exception when data_exception or program_limit_exceeded then return null;
+  end;
+end $$;
+
+create view actors as
+  select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
+    substr(name, strpos(name, '/') + 1) as id,
+    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
+    snapshot -> 'output' as output,
+    nullif(as_jsonb(listing) ->> 2, '') as version,
+    as_jsonb(listing) -> 5 as fields,
+    to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
+    to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
+    index
+  from actor_rows, as_jsonb(view) snapshot;
+
+create view history as
+  select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
+    substr(name, strpos(name, '/') + 1) as id,
+    s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
+    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
+  from steps s join actor_rows a using (name), as_jsonb(case when s.base is null then s.view else $schema.apply_delta(
+  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end) snapshot, as_jsonb(s.cause) step
+  where s.index >= a.born and s.number >= a.first_step;
+
+create view waiting_events as
+  select sent ->> 'to' as receiver, row_number() over (partition by sent ->> 'to' order by position, index, place) as place,
+    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event, is_undelivered as undelivered
+  from outbox, as_jsonb(message) sent;
+
+-- Returns the UTF-16 code units of a text.
+create function code_units(given text) returns int[] language plpgsql immutable strict as $$
+declare
+  bytes constant bytea := convert_to(given, 'UTF8');
+  units int[] := '{}';
+  place int := 0;
+  width int;
+  code int;
+begin
+  while place < length(bytes) loop
+    code := get_byte(bytes, place);
+    width := case when code < 128 then 1 when code < 224 then 2 when code < 240 then 3 else 4 end;
+    if width > 1 then code := code & (127 >> width); end if;
+    for later in 1 .. width - 1 loop
+      code := (code << 6) | (get_byte(bytes, place + later) & 63);
+    end loop;
+    place := place + width;
+    if code > 65535 then
+      units := units || (55296 + ((code - 65536) >> 10));
+      code := 56320 + (code & 1023);
+    end if;
+    units := units || code;
+  end loop;
+  return units;
+end $$;
+
+-- Must match partitionOf in rows.ts: FNV-1a over the name's UTF-16 code units, then the MurmurHash3 finalizer.
+create function partition_of(name text) returns smallint language plpgsql immutable strict as $$
+declare
+  word constant bigint := 4294967296;
+  hash bigint := 2166136261;
+  unit int;
+begin
+  foreach unit in array $schema.code_units(name) loop
+    hash := (hash # unit) * 16777619 % word;
+  end loop;
+  hash := (hash # (hash >> 16))::numeric * 2246822507 % word;
+  hash := (hash # (hash >> 13))::numeric * 3266489909 % word;
+  return (hash # (hash >> 16)) & 255;
+end $$;
+
+-- Must match escapeKey in machines/json.ts, which escapes UTF-16 code units.
+create function escape_key(key text) returns text language plpgsql immutable strict as $$ begin
+  if key !~ '[^ -~]|^ | $' then return key; end if;
+  return (
+    select string_agg(case when unit between 33 and 126 or (unit = 32 and place not in (1, cardinality(units))) then chr(unit)
+      else '%' || lpad(to_hex(unit), 4, '0') end, '' order by place)
+    from $schema.code_units(key) units, unnest(units) with ordinality u (unit, place));
+end $$;
+
+-- Reports whether the session's role was granted send. A restore without privileges opens every function to PUBLIC,
+-- until a worker joins and revokes that again.
+create function may_send() returns boolean language plpgsql stable set search_path = $schema, pg_temp as $$ begin
+  if not has_function_privilege('public', 'send'::regproc, 'execute') then return true; end if;
+  return exists(
+    select from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+    where p.oid = 'send'::regproc and a.grantee <> 0
+      and pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), a.grantee, 'usage'));
+end $$;
+
+-- Adds an event to the outbox, inside the caller's transaction, and returns the id of the message. It locks no row, so
+-- it never blocks or waits for a worker. The worker that owns the receiver validates and deduplicates the event later.
+create function send(type text, id text, event jsonb, idempotency_key text default null) returns text
+language plpgsql security definer set search_path = $schema, pg_temp as $$
+declare
+  name constant text := replace(replace(type, '%', '%25'), '/', '%2F') || '/' || id;
+  message_id constant text := gen_random_uuid();
+  receiver constant text := replace(name, E'\x01', E'\x01' || '1');
+  body constant text := event;
+  problem constant text := case
+    when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
+    when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
+    when id in ('.', '..') then 'clients remove this id from addresses; choose another one'
+    when length(idempotency_key) not between 1 and 255 then 'idempotency_key must be null, or have 1 to 255 characters'
+    when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body))
+    when jsonb_typeof(event) = 'string' then 'event is a JSON string; pass the object itself if your driver encodes jsonb'
+    when jsonb_typeof(event -> 'type') is distinct from 'string' or event ->> 'type' = ''
+      then 'event must be an object with a type, such as {"type": "PAID"}'
+    when starts_with(event ->> 'type', 'xstate.') and event ->> 'type' <> 'xstate.route'
+      then format('%s is an event that only XState may send', left(event ->> 'type', 60)) end;
+begin
+  if not may_send() then raise 'permission denied for function send' using errcode = 'insufficient_privilege'; end if;
+  if problem is not null then
+    raise 'cannot send to % %: %', quote_nullable(left(type, 60)), quote_nullable(left(id, 60)), problem
+      using errcode = 'invalid_parameter_value';
+  end if;
+  -- Read the outbox only until a worker has joined this server. The read makes serializable callers conflict.
+  insert into outbox (position, index, place, id, receiver, partition, characters, client_id, message) values (
+    case when (select server from store) = present_server() then nextval('outbox_position') else realign_position() end,
+    0, 0, message_id, receiver, partition_of(name), length(body), receiver || E'\n' || escape_key(idempotency_key),
+    json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body,
+      'isExternal', true, 'idempotencyKey', idempotency_key)));
+  return message_id;
+end $$;
+revoke execute on function send from public;
