@@ -26,7 +26,9 @@ export function parcelFixture() {
       meta: {
         secret: 'hunter2',
         indexes: { note: ({ context }) => context.notes[0]?.toString() },
-        sources: { label: { retries: 100, retryIf: () => world.isDown } },
+        sources: {
+          label: { retries: 1000, maxBackoffMs: 1000, retryIf: (error) => String(error).includes('503') },
+        },
       } satisfies DurableMeta & { secret: string },
       context: { notes: [] as string[], code: '', password: 'hunter2' },
       initial: 'new',
