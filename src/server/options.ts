@@ -70,7 +70,7 @@ export type NodeOptions = {
   /**
    * The machines to run. Pass one or more paths or file URLs of modules that export them, to run them in a separate
    * executor process. Or pass an object that maps each actor type to its machine (or a list of versions), to run them
-   * in this process. See "When a machine has a bug" in docs/actors.md.
+   * in this process. See docs/actors/failures.md.
    */
   readonly actors?: Machines | ModulePath | readonly ModulePath[] | undefined;
   /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */

@@ -3,7 +3,7 @@ import type { Declaration } from '../model/record.ts';
 /**
  * After a deploy, this file matches an actor's running timers and children to their declarations (`after`, `invoke` or
  * `spawnChild`) in the new code. XState's generated ids are not enough: they contain a delay or a position, which the
- * deploy may have given to another declaration. docs/actors.md explains the rules.
+ * deploy may have given to another declaration. docs/actors/deploying.md explains the rules.
  */
 
 /** The `after`, `invoke` and `spawnChild` declarations of one machine, before and after a deploy. */

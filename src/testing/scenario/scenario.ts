@@ -220,7 +220,7 @@ export class Scenario {
     try {
       return this.types.codec.encode(value, (path) => `${path.slice(1) || 'all'} of ${what}`);
     } catch (error) {
-      throw new UsageError((error as Error).message, 'docs/actors.md lists the values that actors can hold');
+      throw new UsageError((error as Error).message, 'docs/actors/machines.md lists the values that actors can hold');
     }
   }
 }
