@@ -1,6 +1,6 @@
 /**
- * The catalogue of charts, and the pure functions beside them, for others to use.
- * @module
+ * The protocol charts, and the pure functions that they use, such as clocks and version vectors.
+ * @module actorum/machines
  */
 
 import { durableActorMachine } from './durable/durable-actor.machine.ts';
@@ -319,7 +319,10 @@ export type * from './conflict-store/items.ts';
 export * from './conflict-store/operations.ts';
 export type * from './durable/changes.ts';
 export type * from './durable/durable-actor.machine.ts';
+export type { CommitOperation } from './durable/encoding.ts';
+export type { ExecutorContext, ExecutorEffect, ExecutorEvent } from './durable/executor.machine.ts';
 export type * from './durable/ownership.machine.ts';
+export type { ActorRequest, ActorStatus, RequestType } from './durable/requests.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
@@ -331,15 +334,23 @@ export type * from './handlers/read-committed.machine.ts';
 export type * from './handlers/transaction.machine.ts';
 export type * from './handlers/unique-ids.machine.ts';
 export * from './json.ts';
+export type { LeaseContext, LeaseEffect, LeaseEvent } from './keys/lease.machine.ts';
+export type { RefusalReason, Transaction } from './keys/transactions.ts';
+export type { Encoding } from './keys/values.ts';
+export type { ClientAnswer, ClientRequest, MaelstromEffect, MaelstromEvent } from './maelstrom/events.ts';
+export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';
 export * from './operations.ts';
 export * from './raft/context.ts';
+export type { ElectionTimeout } from './raft/election-timeout.ts';
 export type * from './raft/events.ts';
 export * as raftLog from './raft/log.ts';
 export * as membership from './raft/membership.ts';
 export * as quorum from './raft/quorum.ts';
+export type { RaftSettings } from './raft/settings.ts';
 export { triage } from './raft/terms.ts';
 export type * from './raft/types.ts';
 export * from './random.ts';
+export type { Lineage } from './register/lineage.ts';
 export type * from './register/linear.machine.ts';
 export type * from './register/lww.machine.ts';
 export * from './register/lww-entry.ts';

@@ -1,12 +1,15 @@
 /**
- * A client of a cluster (`actorum/client`), for Node and browsers.
+ * Connects to a cluster from Node or a browser.
  *
  * @example
  * const cluster = connect(['https://n1:7070', 'https://n2:7070', 'https://n3:7070']);
  * await cluster.put('greeting', 'hello');
  * console.log((await cluster.get('greeting')).value);
+ * @module actorum/client
  */
-export type { BulkResult } from '../protocol/actor-lists.ts';
+
+export type { BulkResult, CountGroup, Fields, ListItem } from '../protocol/actor-lists.ts';
+export type { CreateArguments, IdOf, MachineOf, Machines, StatePath } from '../protocol/machine-types.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,
@@ -24,8 +27,24 @@ export type { List } from './list.ts';
 export type { Lock, LockOptions } from './lock.ts';
 export type { ConnectOptions, Consistency } from './options.ts';
 export type { CallOptions, ChangeOptions } from './perform.ts';
-export type { Entry, ListOptions, ReadOptions, WatchOptions } from './reads.ts';
-export type { ClusterActorRef, ConnectionState, RefSnapshot, RefusedEvent } from './ref.ts';
+export type {
+  Entry,
+  ListOptions,
+  PageOptions,
+  ReadOptions,
+  Target as WatchTarget,
+  WatchOptions,
+} from './reads.ts';
+export type {
+  ClusterActorRef,
+  ConnectionState,
+  Listener,
+  RefSnapshot,
+  RefusedEvent,
+  Store,
+  Unsubscribable,
+} from './ref.ts';
+export type { FailureDetails } from './request-failed.ts';
 export { type Issue, RequestFailed } from './request-failed.ts';
 export type { Siblings } from './siblings.ts';
 export type {
@@ -38,6 +57,7 @@ export type {
 } from './snapshots.ts';
 export type {
   Comparison,
+  Keys as KeySelector,
   StoredEntry,
   Transaction,
   TransactionResult,

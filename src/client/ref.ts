@@ -42,8 +42,8 @@ export type Remote<M extends AnyStateMachine> = {
   changes(onConnection: (isConnected: boolean) => void): Observable<ActorSnapshot<M>>;
 };
 
-type Listener<T> = Observer<T> | ((value: T) => void);
-type Unsubscribable = { unsubscribe(): void };
+export type Listener<T> = Observer<T> | ((value: T) => void);
+export type Unsubscribable = { unsubscribe(): void };
 
 /** XState's hooks call `unsubscribe` without its object. */
 const detached = (subscription: Subscription): Unsubscribable => ({

@@ -4,7 +4,7 @@ import { type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ReadOptions } from './reads.ts';
 import { inBrief } from './request-failed.ts';
 
-type Keys = { readonly key: string } | { readonly prefix: string };
+export type Keys = { readonly key: string } | { readonly prefix: string };
 
 /**
  * A condition on a key, or on every key with a prefix. A missing key has the `index`, `created` and `version` 0, and

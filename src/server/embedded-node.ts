@@ -63,7 +63,7 @@ export class ActorCallFailed extends Error {
 /**
  * The signature of `retry`, `pause` and `resume`. Each changes an actor's status, and resolves with its new snapshot.
  */
-type Repair<A extends Machines> = <T extends keyof A & string>(
+export type Repair<A extends Machines> = <T extends keyof A & string>(
   type: T,
   id: string,
   options?: CallOptions,

@@ -1,3 +1,12 @@
+/**
+ * Runs a cluster node inside your own process.
+ *
+ * @example
+ * const node = await startNode({ dataDir: 'data', actors: { order } });
+ * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
+ * @module actorum/node
+ */
+
 import { fileURLToPath } from 'node:url';
 import { hasRealTimers } from '../host/clock.ts';
 import { createLogger, type Logger } from '../host/log.ts';
@@ -16,24 +25,28 @@ import type { UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
 
 export type { DurableMeta } from '../actors/model/actor-types.ts';
-export type { Migrated } from '../actors/model/migration.ts';
-export type { Schemas } from '../actors/model/schemas.ts';
+export type { IndexFunction } from '../actors/model/indexes.ts';
+export type { Migrate, Migrated } from '../actors/model/migration.ts';
+export type { Issue, Schemas } from '../actors/model/schemas.ts';
 export type { SourceOptions } from '../actors/model/sources.ts';
 export type { StoredClass } from '../actors/model/values.ts';
+export type { Replacement } from '../actors/step/persistence.ts';
 export type { ActorSnapshot } from '../client/snapshots.ts';
-export type { System } from '../protocol/machine-types.ts';
+export type { LogFormat, LogLevel } from '../host/log.ts';
+export type { MachineOf, Machines, StatePath, System } from '../protocol/machine-types.ts';
 export type { PostgresPool } from '../stores/postgres/pool.ts';
+export type { Repair } from './embedded-node.ts';
 export { ActorCallFailed, type CallOptions } from './embedded-node.ts';
-export type { AccessRequest, Authorize, Limited, Verdict } from './http/authorization.ts';
+export type {
+  AccessRequest,
+  AnyAccessRequest,
+  Authorize,
+  AuthorizedSnapshot,
+  Limited,
+  Verdict,
+} from './http/authorization.ts';
+export type { ModulePath } from './options.ts';
 export type { EmbeddedNode, NodeOptions };
-
-/**
- * `actorum/node`: runs a cluster node inside your own process.
- *
- * @example
- * const node = await startNode({ dataDir: 'data', actors: { order } });
- * await node.send('order', 'o-17', { type: 'PAY', amount: 5 });
- */
 
 /**
  * Starts a node, and resolves when it can serve requests. If `actors` is a module path, TypeScript cannot infer the

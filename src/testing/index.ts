@@ -1,5 +1,5 @@
 /**
- * Tools for your own tests (`actorum/testing`):
+ * Tools for testing your machines, actors and recorded histories.
  *
  * - `startTestNode` runs your actors on a virtual clock: docs/test-your-actors.md.
  * - `scenario` describes durable actors for `actorum check`, `sim` and `test`: docs/test-your-actors.md.
@@ -13,7 +13,7 @@
  *   properties: [always('paid at most once', ({ order }) => order.timesEmitted('paid') <= 1)],
  * });
  * expect(check(orders)).toMatchObject({ verdict: 'holds' });
- * @module
+ * @module actorum/testing
  */
 
 // Two of the folders use each of these names.

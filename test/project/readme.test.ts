@@ -1,6 +1,6 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,6 +28,9 @@ const COMMANDS = [...README.matchAll(/^```sh\n([\s\S]*?)^```$|\| `(npx [^`]+)`/g
   ([, block, cell]) => (block ?? (cell as string)).trim().split('\n'),
 );
 
+/** The code blocks that begin with the name of a file for the reader to save. */
+const FILES = [...README.matchAll(/^```[jt]s\n\/\/ (\S+)\n([\s\S]*?)^```$/gm)];
+
 /** What a command must print, by a part of the command. The others only have to succeed. */
 const VERDICTS = {
   'npm start': 'LINEARIZABLE',
@@ -40,7 +43,7 @@ const VERDICTS = {
   'check raft': 'all properties hold',
   'etcdctl lock': 'one at a time',
   '/kv/greeting': '"index"',
-  '/actors/order': '"charging"',
+  'node hold.mjs': 'held',
 };
 
 describe('the commands of the README', () => {
@@ -56,6 +59,13 @@ describe('the commands of the README', () => {
     symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'));
     // The bundle is copied last, so it is newer than its sources and is not built again.
     for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
+    for (const [, name = '', code = ''] of FILES) {
+      // A busy machine may need longer than the client's default deadline.
+      writeFileSync(
+        join(clone, name),
+        code.replace("127.0.0.1:7070']", `${address}'], { deadlineMs: 60_000 }`),
+      );
+    }
   });
   afterAll(async () => {
     await killServers();
@@ -127,12 +137,14 @@ describe('the commands of the README', () => {
     600_000,
   );
 
-  it('leave a key and a paid order that survive kill -9', async () => {
+  it('leave a key, a held seat and its timer that survive kill -9', async () => {
     await killServers();
     await runLine(COMMANDS.find((line) => line.includes('serve --actors')) as string);
     const read = async (path: string) => (await fetch(`http://${address}${path}`)).json();
     await expect.poll(() => read('/kv/greeting'), { timeout: 60_000 }).toBe('hello');
-    await expect.poll(() => read('/actors/order/o-17'), { timeout: 60_000 }).toMatchObject({ value: 'paid' });
+    await expect
+      .poll(() => read('/actors/seat/12A'), { timeout: 60_000 })
+      .toMatchObject({ value: 'held', context: { guest: 'Ann' }, timers: [expect.anything()] });
   });
 });
 

@@ -71,7 +71,7 @@ type NoTarget = {
   snapshot(): Promise<undefined>;
 };
 
-type AnyAccessRequest = {
+export type AnyAccessRequest = {
   readonly action: Question['action'];
   /** The actor type that the request targets, such as `order`. */
   readonly type?: string;

@@ -59,7 +59,7 @@ export function contradictionsIn(
 }
 
 /**
- * Acknowledged writes that a conflict store has lost, the first few of {@link explainLosses}. Each comes with the
+ * Acknowledged writes that a conflict store has lost, the first few of `explainLosses`. Each comes with the
  * write that replaced it, and with a read that shows it.
  *
  * @throws HistoryError when the events are not a valid history, or two writes have the same value

@@ -4,7 +4,7 @@ import { type Operation, operations, placeOf } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 /** The integers from `least` to `most`, both included. */
-type Range = [least: number, most: number];
+export type Range = [least: number, most: number];
 
 export type CounterResult = CheckResult & {
   /** The sum of the acknowledged adds. */

@@ -7,7 +7,7 @@ import { type CheckResult, contradiction, type Evidence, Problems } from './prob
 export type Offsets = { readonly [key: string]: number };
 /** The messages of a poll for each key; null stands for none. */
 export type Polled = { readonly [key: string]: readonly Entry[] | null };
-type Entry = readonly [offset: number, message: Json];
+export type Entry = readonly [offset: number, message: Json];
 
 export type KafkaResult = CheckResult & {
   readonly keys: number;

@@ -17,7 +17,7 @@ export type Circumstances = {
   readonly cuts?: readonly (Period & { readonly src: string; readonly dest: string })[];
 };
 
-type Period = { readonly fromMs: number; readonly toMs: number };
+export type Period = { readonly fromMs: number; readonly toMs: number };
 
 /**
  * `clock`: the other write was older, but had the larger timestamp. `partition`: the other write took place where

@@ -1,11 +1,20 @@
 /** The exhaustive check of scenarios and protocols. docs/testing.md explains the method. */
 
 export { always, type Claim, eventually, sometimes, type UnderWay } from '../scenario/properties.ts';
+export type { ReplayOptions } from '../scenario/replay-history.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
-export type { Past, ScenarioOptions } from '../scenario/scenario.ts';
+export type {
+  Events as ScenarioEvents,
+  Past,
+  Property as ScenarioProperty,
+  Roles,
+  ScenarioOptions,
+} from '../scenario/scenario.ts';
 export { type CheckResult, check } from './check.ts';
-export type { Model, Property, Sent, World } from './model.ts';
+export type { ExternalEvent, Model, Outcome, Property, Sent, World } from './model.ts';
+export type { Limit as ProtocolLimit } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
+export type { ScenarioModel } from './scenario.ts';
 export { scenario } from './scenario.ts';

@@ -28,7 +28,7 @@ const TIMER = 'actorum.timer';
 const MESSAGE = 'actorum.message';
 
 /** Its shared state is the number of events that clients have sent. */
-type ScenarioModel = Model<World, Sent<AnyEventObject>, number>;
+export type ScenarioModel = Model<World, Sent<AnyEventObject>, number>;
 
 /** Something that can happen to an actor: as a trace shows it, and as the cause of a step. */
 type Happening = Sent<AnyEventObject> & { readonly name: string; readonly cause: Cause };

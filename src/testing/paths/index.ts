@@ -4,6 +4,8 @@
  * of a chart are part of the paths, but never run. docs/test-your-machines.md shows how.
  * @module
  */
+
+export type { Step } from '../../runtime/step.ts';
 export { Coverage, type Report } from './coverage.ts';
 export {
   type ChartRun,

@@ -21,7 +21,7 @@ type MachineOf<R> = R extends AnyStateMachine
   : R extends { readonly machine: infer M extends AnyStateMachine }
     ? M
     : never;
-type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<MachineOf<A[Name]>>[] };
+export type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<MachineOf<A[Name]>>[] };
 
 /** What a property can ask about the past of an actor. */
 export type Past<Emitted extends string = string> = {
@@ -220,7 +220,10 @@ export class Scenario {
     try {
       return this.types.codec.encode(value, (path) => `${path.slice(1) || 'all'} of ${what}`);
     } catch (error) {
-      throw new UsageError((error as Error).message, 'docs/actors/machines.md lists the values that actors can hold');
+      throw new UsageError(
+        (error as Error).message,
+        'docs/actors/machines.md lists the values that actors can hold',
+      );
     }
   }
 }

@@ -1,0 +1,71 @@
+import { readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { slug } from 'github-slugger';
+import { defineConfig } from 'vitepress';
+import { PAGES } from '../pages.mjs';
+
+const readPage = (path) => readFileSync(join(PAGES, path), 'utf8');
+
+/** A sidebar item. An index page gets the pages of its folder as children, in the order of its links. */
+function createItem(text, link) {
+  if (!link.endsWith('/index.md')) return { text, link };
+  const folder = posix.dirname(link);
+  const linked = [...readPage(link).matchAll(/\]\(([^)#:]+\.md)\)/g)].map(([, path]) =>
+    posix.resolve(folder, path),
+  );
+  const items = [...new Set(linked)]
+    .filter((path) => path.startsWith(`${folder}/`))
+    .map((path) => ({ text: /^# (.*)/m.exec(readPage(path))[1].replaceAll('`', ''), link: path }));
+  return { text, link, items, collapsed: true };
+}
+
+/** The sidebar follows docs/README.md, so that the repository and the site share one table of contents. */
+function createSidebar() {
+  const [, ...sections] = readPage('docs/index.md').split(/^## /m);
+  const groups = sections.map((section) => ({
+    text: section.split('\n')[0],
+    collapsed: false,
+    items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm)].map(([, text, link]) => createItem(text, link)),
+  }));
+  const reference = groups.find(({ text }) => text === 'Reference');
+  reference.items.unshift(createItem('CLI', '/cli/index.md'), createItem('TypeScript API', '/api/index.md'));
+  return groups;
+}
+
+export default defineConfig({
+  title: 'Actorum',
+  description: 'A replicated key-value store and actor runtime whose protocols are XState statecharts.',
+  srcDir: 'pages',
+  outDir: 'dist',
+  metaChunk: true,
+  // links.mjs checks the built site instead, including anchors.
+  ignoreDeadLinks: true,
+  // The same anchors as on GitHub, where the pages are also read.
+  markdown: { anchor: { slugify: (heading) => slug(heading) } },
+  // The search index is one large chunk, which is loaded on demand.
+  vite: { build: { chunkSizeWarningLimit: 3000 } },
+  themeConfig: {
+    nav: [
+      { text: 'Guides', link: '/docs/', activeMatch: '^/docs/(?!charts/)' },
+      { text: 'Charts', link: '/docs/charts/', activeMatch: '^/docs/charts/' },
+      { text: 'CLI', link: '/cli/', activeMatch: '^/cli/' },
+      { text: 'API', link: '/api/', activeMatch: '^/api/' },
+      { text: 'Playground', link: '/docs/play/index.html', target: '_self' },
+    ],
+    sidebar: createSidebar(),
+    outline: [2, 3],
+    search: {
+      provider: 'local',
+      options: {
+        detailedView: true,
+        miniSearch: {
+          searchOptions: {
+            combineWith: 'AND',
+            // Guides rank above generated pages and design notes.
+            boostDocument: (id) => (/\/(api|charts|decisions)\//.test(id) ? 0.3 : 1),
+          },
+        },
+      },
+    },
+  },
+});

@@ -1,0 +1,55 @@
+/** Turns the output of `actorum COMMAND --help` into one page per command. */
+import { writePage } from './pages.mjs';
+
+/** A term and its description, which may continue on further indented lines. */
+const ENTRY = /^ {2}(\S.*?) {2,}(\S.*(?:\n {4,}.*)*)/gm;
+
+function renderText(text) {
+  return text
+    .replace(/\s+/g, ' ')
+    .replace(/[<|*_{[]/g, '\\$&')
+    .replace(/(?<![\w-])--[a-z][\w-]*|\w+:\/\/[^\s;,)]+/g, '`$&`')
+    .replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${path.replace('README', 'index')})`);
+}
+
+const renderCode = (text) => `\`\`\`text\n${text.replace(/^ {2}/gm, '')}\n\`\`\``;
+
+/** Renders one block of help: the usage line, a paragraph, examples, or a list under a heading. */
+function renderBlock(block, renderTerm) {
+  if (/^(Usage: | )/.test(block)) return renderCode(block.replace('Usage: ', 'npx '));
+  const [title, ...lines] = block.split('\n');
+  if (!lines[0]?.startsWith('  ')) return renderText(block);
+
+  const heading = `## ${renderText(title.replace(/:$/, ''))}`;
+  const body = lines.join('\n');
+  const isList = !body.startsWith('  npx ') && body.replace(ENTRY, '').trim() === '';
+  if (!isList) return `${heading}\n\n${renderCode(body)}`;
+  const rows = [...body.matchAll(ENTRY)].map(
+    ([, term, text]) => `| ${renderTerm(term.replaceAll('|', '\\|'))} | ${renderText(text)} |`,
+  );
+  return [heading, '', '| name | description |', '| --- | --- |', ...rows].join('\n');
+}
+
+function renderHelp(title, help, renderTerm) {
+  const blocks = help
+    .trim()
+    .split(/\n{2,}/)
+    .map((block) => renderBlock(block, renderTerm));
+  return `---\npageClass: cli\n---\n\n# ${title}\n\n${blocks.join('\n\n')}\n`;
+}
+
+/** @param runActorum runs the executable with the given arguments, and returns its output */
+export function writeCliReference(runActorum) {
+  const overview = runActorum('--help');
+  const commands = [...overview.matchAll(ENTRY)]
+    .map(([, term]) => term)
+    .filter((term) => /^\w[\w-]*$/.test(term));
+  const quote = (term) => `\`${term}\``;
+  const link = (term) => (commands.includes(term) ? `[${quote(term)}](${term}.md)` : quote(term));
+  writePage('cli/index.md', renderHelp('CLI reference', overview, link));
+  for (const name of commands) {
+    const brief = runActorum(name, '--help');
+    const help = brief.includes('--help-all') ? runActorum(name, '--help-all') : brief;
+    writePage(`cli/${name}.md`, renderHelp(`actorum ${name}`, help, quote));
+  }
+}
