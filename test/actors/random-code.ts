@@ -1,3 +1,4 @@
+import { type TransformOptions, transformSync } from 'esbuild';
 import { type AnyStateMachine, assign, createMachine, emit, fromPromise, setup, spawnChild } from 'xstate';
 import type { Prng } from '../../src/util/prng.ts';
 
@@ -106,18 +107,46 @@ export class Editor {
   }
 }
 
+/** Returns the source text of the function of a timer or a child. */
+export type Sources = (uid: number, body: number) => string;
+
+export const handWritten: Sources = (uid, body) => `() => work(${uid}, ${body})`;
+/** All functions have the same text, as those of one factory have. */
+export const closures: Sources = () => '() => work(uid)';
+
+const COMPILERS: readonly TransformOptions[] = [
+  {},
+  { minify: true },
+  { minify: true },
+  { minify: true, target: 'es2016' },
+  { minifyIdentifiers: true },
+];
+
+/** Compiles functions that differ only in the helper that they call. Each build gives the helpers other names. */
+export function compile({ states }: Code, prng: Prng): Sources {
+  const uids = states.flatMap(({ afters, children }) => [...afters, ...children]).map(({ uid }) => uid);
+  const lines = uids.map(
+    (uid) => `function do${uid}Work(id) { console.log(${uid}, id); }
+      functions[${uid}] = async ({ context }) => { await do${uid}Work(context?.id); };
+      ${`functions.unrelated = do${uid}Work;`.repeat(prng.below(4))}`,
+  );
+  const functions: { [uid: number]: unknown } = {};
+  const { code } = transformSync(lines.join('\n'), { format: 'iife', ...prng.pick(COMPILERS) });
+  new Function('functions', code)(functions);
+  return (uid) => String(functions[uid]);
+}
+
 /**
  * Builds the machine `t`. A timer emits its uid, and the event `TO_uid` enters a state.
- * @param hasClosures whether all functions have the same source text, as those of one factory have
  * @param call is the body of each promise
  */
 export function buildMachine(
   { states, events, renames }: Code,
-  hasClosures: boolean,
+  sources: Sources,
   call: (uid: number, key: string) => Promise<void>,
 ): AnyStateMachine {
   const withText = <F extends object>(run: F, uid: number, body: number): F =>
-    hasClosures ? run : Object.assign(run, { toString: () => `() => work(${uid}, ${body})` });
+    Object.assign(run, { toString: () => sources(uid, body) });
   const nameOf = (uid: number | null) => states.find((one) => one.uid === uid)?.name;
   const actionOf = ({ uid, body }: After) => emit(withText(() => ({ type: 'fired', uid }), uid, body));
   const logicOf = ({ uid, body, form }: Child) => {

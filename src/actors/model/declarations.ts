@@ -1,5 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import { hash } from '../../util/hash.ts';
+import { normalizeSource } from './function-source.ts';
 import type { Declaration } from './record.ts';
 import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate-internals.ts';
 
@@ -13,6 +14,8 @@ type Transition = {
   readonly target?: readonly AnyStateNode[] | undefined;
   readonly actions: readonly unknown[];
 };
+
+type Body = Pick<Declaration, 'body' | 'shape' | 'hasCode' | 'isOpaque'>;
 
 const ofStates = new WeakMap<AnyStateNode, readonly Declaration[]>();
 const ofSpawns = new WeakMap<AnyStateMachine, readonly Declaration[]>();
@@ -45,9 +48,8 @@ export function describeSpawns(machine: AnyStateMachine): readonly Declaration[]
       id: INLINE_SPAWN + label,
       state: '',
       name: typeof id === 'string' ? id : undefined,
-      ...describeLogic(logic),
       targets: [label.replace(/ \d+$/, '')],
-      ...describeBody([id, input, systemId]),
+      ...describeChild(logic, [id, input, systemId]),
     }));
     ofSpawns.set(machine, declarations);
   }
@@ -81,17 +83,27 @@ function describeInvoke(node: AnyStateNode, position: number): Declaration {
     id,
     state: pathOf(node),
     name: config?.id,
-    ...(isInline ? describeLogic(config?.src as AnyActorLogic) : { src: String(src) }),
     targets: listTargets(done),
-    ...describeBody([input, systemId, handlers]),
+    ...describeChild(isInline ? (config?.src as AnyActorLogic) : String(src), [input, systemId, handlers]),
   };
 }
 
-/** Identifies inline actor logic: a machine by its `id` if it has one, and other logic by a hash of its source. */
-function describeLogic(logic: AnyActorLogic): Pick<Declaration, 'src' | 'logic'> {
+/** Identifies a child's logic by its name, by its `id` if it is an inline machine, or else by a hash of its source. */
+function describeChild(
+  logic: AnyActorLogic | string,
+  options: unknown,
+): Body & Pick<Declaration, 'src' | 'logic'> {
+  const body = describeBody(options);
+  if (typeof logic === 'string') return { ...body, src: logic };
   const machine = machineOf(logic);
-  if (machine?.config.id !== undefined) return { src: `#${machine.id}` };
-  return { logic: describeBody(machine?.config ?? logic.config).body };
+  if (machine?.config.id !== undefined) return { ...body, src: `#${machine.id}` };
+  const inline = describeBody(machine?.config ?? logic.config);
+  return {
+    ...body,
+    logic: inline.body,
+    shape: hash(body.shape, String(inline.shape)),
+    isOpaque: body.isOpaque ?? inline.isOpaque,
+  };
 }
 
 function listTargets(transitions: readonly Transition[]): readonly string[] {
@@ -109,8 +121,9 @@ function nameAction(action: unknown): readonly string[] {
 /** The fields in which XState's built-in actions and guards keep their implementation. Hashes skip them. */
 const BUILT_IN = ['resolve', 'retryResolve', 'execute', 'check'];
 
-/** Hashes a part of a machine's config: its plain data, and the source text of its functions. */
-function describeBody(config: unknown): Pick<Declaration, 'body' | 'hasCode'> {
+/** Hashes a part of a machine's config: its plain data, and the normalized source of its functions. */
+function describeBody(config: unknown): Body {
+  const sources: ReturnType<typeof normalizeSource>[] = [];
   const above = new Set<unknown>();
   let hasCode: true | undefined;
   const textOf = (value: unknown): string => {
@@ -120,7 +133,8 @@ function describeBody(config: unknown): Pick<Declaration, 'body' | 'hasCode'> {
     const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
     if (above.has(value) || !(isBuiltIn || isPlain)) {
       hasCode = true;
-      return typeof value === 'function' ? String(value).replace(/\s/g, '') : 'object';
+      if (typeof value === 'function') sources.push(normalizeSource(String(value)));
+      return typeof value;
     }
     above.add(value);
     const fields = Object.entries(object).filter(([name]) => !isBuiltIn || !BUILT_IN.includes(name));
@@ -128,6 +142,7 @@ function describeBody(config: unknown): Pick<Declaration, 'body' | 'hasCode'> {
     above.delete(value);
     return text;
   };
-  const body = hash(0, textOf(config));
-  return { body, hasCode };
+  const shape = hash(0, textOf(config));
+  const body = sources.reduce((sum, { text }) => hash(sum, text), shape);
+  return { body, shape, hasCode, isOpaque: sources.some(({ isOpaque }) => isOpaque) || undefined };
 }

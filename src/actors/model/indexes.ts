@@ -5,6 +5,7 @@ import { isFields } from '../../protocol/values.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import { HttpError } from './errors.ts';
+import { listTerms } from './function-source.ts';
 import { describeError, Unstorable } from './values.ts';
 
 /**
@@ -14,10 +15,11 @@ import { describeError, Unstorable } from './values.ts';
  * per stamp, so those counts show whether a backfill has finished. No separate progress record exists that a failover,
  * a rollback or a restore could make wrong. A stamp is a list of these marks:
  *
- * - `@HASH`: the machine version whose context the index functions have read.
- * - `NAME:HASH`: the index function with this source text has run.
+ * - `@HASH`: the machine version, and the exact source text of the index functions. If only this mark differs, as
+ *   after a rebuild, lookups go on while a backfill verifies the values.
+ * - `NAME:HASH`: an index function with these terms (see `listTerms`) has run.
  * - `NAME!`: the function failed during a backfill, so the actor is not in this index.
- * - `NAME~`: a migration has changed the value, so the values of actors with other versions may be outdated.
+ * - `NAME~`: that verification has found another value, so the values of actors with another `@HASH` may be outdated.
  */
 
 /** Computes an indexed field from an actor's snapshot. A result of `undefined` is stored as null. */
@@ -29,7 +31,7 @@ export type IndexFunction = (snapshot: {
 /** Identifies the code behind an actor type's indexes: hashes of the machine version and of each index function. */
 export type Indexes = {
   readonly version: string;
-  /** Maps each index name to `NAME:HASH`, where the hash covers the source text of the index function. */
+  /** Maps each index name to `NAME:HASH`, where the hash covers the terms of the index function. */
   readonly marks: ReadonlyMap<string, string>;
 };
 
@@ -58,11 +60,12 @@ export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
       );
     if (typeof compute !== 'function')
       throw new UsageError(`meta.indexes.${name} of ${type} is no function`, example);
-    marks.set(name, `${name}:${hash(0, String(compute)).toString(36)}`);
+    marks.set(name, `${name}:${hash(0, JSON.stringify(listTerms(String(compute)))).toString(36)}`);
   }
   if (marks.size > MAX_INDEXES)
     throw new UsageError(`${type} has ${marks.size} indexes`, `at most ${MAX_INDEXES} are allowed`);
-  return { version: `@${hash(0, machine.version ?? '').toString(36)}`, marks };
+  const build = [machine.version ?? '', ...Object.values(given).map(String)].join('\n');
+  return { version: `@${hash(0, build).toString(36)}`, marks };
 }
 
 /**

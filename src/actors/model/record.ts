@@ -48,6 +48,10 @@ export type Declaration = {
   readonly body: number;
   /** Set if `body` covers a function or a class instance. Equal hashes then do not prove equal behavior. */
   readonly hasCode?: true | undefined;
+  /** A hash of what `logic` and `body` cover, except for the source of functions. No compiler changes it. */
+  readonly shape: number;
+  /** Set if a function calls a minified name. Many different functions then have the same hash. */
+  readonly isOpaque?: true | undefined;
 };
 
 /** The stored form of an invoked or spawned child actor, at any depth. Parents are listed before their children. */

@@ -60,6 +60,7 @@ export function matchDeclarations(change: Change): ReadonlyMap<string, string> {
   const matcher = new Matcher(change);
   matcher.applySettled();
   matcher.dropLeft();
+  matcher.pairRebuilt();
   for (const evidence of TIMER_EVIDENCE) matcher.pairBy('after', evidence);
   for (const kind of ['invoke', 'spawn'] as const)
     for (const evidence of CHILD_EVIDENCE) matcher.pairBy(kind, evidence);
@@ -128,6 +129,29 @@ class Matcher {
     }
   }
 
+  /**
+   * Matches by id where a state's timers, or its children, differ only in the source of their functions. A rebuild can
+   * change all of that source, so it counts only if it shows that a function has moved.
+   */
+  pairRebuilt(): void {
+    const { after, inactive } = this.#change;
+    const groupOf = ({ kind, state }: Declaration) => `${kind} ${state}`;
+    for (const group of new Set([...this.#old].map(groupOf))) {
+      const olds = sortById([...this.#old].filter((one) => groupOf(one) === group));
+      const news = sortById([...this.#new].filter((one) => groupOf(one) === group));
+      if (!isSame(olds.map(structureOf), news.map(structureOf))) continue;
+      const isPermutation = isSame(olds.map(codeOf).sort(), news.map(codeOf).sort());
+      const hasMoved = (old: Declaration, next: Declaration) => {
+        if (codeOf(old) === codeOf(next)) return false;
+        if (old.isOpaque) return isPermutation;
+        return [...after, ...inactive].some((one) => codeOf(one) === codeOf(old));
+      };
+      const pairs = zip(olds, news);
+      if (pairs.some(([old, next]) => hasMoved(old, next))) continue;
+      for (const [old, next] of pairs) this.#pair(old, next);
+    }
+  }
+
   /** Matches the old and new declarations that agree under one rule. Ambiguous matches are left for later rules. */
   pairBy(kind: Declaration['kind'], evidence: Evidence): void {
     const keyOf = (one: Declaration) => {
@@ -182,6 +206,7 @@ class Matcher {
   #mayContinue(old: Declaration, next: Declaration): boolean {
     const hasSameTargets = isSame(old.targets, next.targets);
     if (old.kind === 'after') {
+      if (this.#mayHaveShifted(old, next)) return false;
       if (old.targets.length > 0 || old.actions === undefined || next.actions === undefined) return true;
       return old.actions.some((action) => next.actions?.includes(action));
     }
@@ -197,6 +222,25 @@ class Matcher {
     const isCopy = ({ logic, body }: Declaration) => logic === old.logic && body === old.body;
     if (isCopy(next)) return true;
     return old.state === next.state && old.name === next.name && !inactive.some(isCopy);
+  }
+
+  /**
+   * Reports whether minified timers that look alike may have taken each other's delays. If the delays 1 and 2 become 2
+   * and 3, then 2 probably belongs to another function now.
+   */
+  #mayHaveShifted(old: Declaration, next: Declaration): boolean {
+    if (!old.isOpaque) return false;
+    const listDelays = (all: readonly Declaration[], like: Declaration) =>
+      all
+        .filter(
+          (one) =>
+            one.state === like.state && codeOf(one) === codeOf(like) && isSame(one.targets, like.targets),
+        )
+        .map(({ name }) => name);
+    const olds = listDelays(this.#change.before, old);
+    const news = listDelays(this.#change.after, next);
+    const hasChanged = olds.some((one) => !news.includes(one)) && news.some((one) => !olds.includes(one));
+    return hasChanged && olds.indexOf(old.name) !== news.indexOf(next.name);
   }
 
   /** Reports whether the unmatched declaration `next` could be a heavily edited version of `old`. */
@@ -217,10 +261,22 @@ class Matcher {
  * Functions with the same source can capture different variables, so those are paired only if no id has changed.
  */
 function pairTwins(olds: readonly Declaration[], news: readonly Declaration[]): ReturnType<typeof zip> {
-  const byId = (all: readonly Declaration[]) => all.toSorted((a, b) => (a.id < b.id ? -1 : 1));
-  const idsOf = (all: readonly Declaration[]) => byId(all).map(({ id }) => id);
-  if (isSame(idsOf(olds), idsOf(news))) return zip(byId(olds), byId(news));
+  const idsOf = (all: readonly Declaration[]) => sortById(all).map(({ id }) => id);
+  if (isSame(idsOf(olds), idsOf(news))) return zip(sortById(olds), sortById(news));
   return olds.every(({ hasCode, logic }) => !hasCode && logic === undefined) ? zip(olds, news) : [];
+}
+
+/** Returns the parts of a declaration that no compiler changes. */
+function structureOf({ id, name, src, targets, shape }: Declaration): string {
+  return JSON.stringify([id, name, src, targets, shape]);
+}
+
+function codeOf({ kind, src, logic, body }: Declaration): string {
+  return JSON.stringify([kind, src, logic, body]);
+}
+
+function sortById(all: readonly Declaration[]): readonly Declaration[] {
+  return all.toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
 function zip(

@@ -8,7 +8,18 @@ import { STILL } from '../../../src/testing/scenario/world.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
-import { type After, buildMachine, type Child, type Code, Editor, EVENTS, HARMLESS } from '../random-code.ts';
+import {
+  type After,
+  buildMachine,
+  type Child,
+  type Code,
+  closures,
+  compile,
+  Editor,
+  EVENTS,
+  HARMLESS,
+  handWritten,
+} from '../random-code.ts';
 
 /** Edits random machines while their timers, invocations and children run, deploys them, and rolls them back. */
 
@@ -94,10 +105,29 @@ class Run {
     this.#checkWork();
   }
 
-  #build(code: Code) {
+  /** Deploys builds of one source. Nothing may wait, stop or change its meaning. */
+  async rebuild(): Promise<void> {
+    const [prng, owner] = [this.#prng, this.#owner];
+    for (const [at, name] of NAMES.entries())
+      await owner.send(name, { type: `TO_${this.#code.states[at]?.uid}` });
+    const listRunning = () =>
+      NAMES.flatMap((name) => {
+        const { timers = [], children = [] } = parseDetails(owner.rows.get(name)?.[1] as ActorRow);
+        return [...timers, ...children].map(({ key, id }) => `${key} ${id}`).sort();
+      });
+    const running = listRunning();
+    for (let round = 0; round < 6; round += 1) {
+      await owner.restart(this.#build(this.#code, compile(this.#code, prng)), sender);
+      for (const name of NAMES) expect((await owner.send(name, { type: 'PING' })).text).toBeUndefined();
+      expect(listRunning()).toEqual(running);
+      this.#checkWork();
+    }
+  }
+
+  #build(code: Code, sources = this.#hasClosures ? closures : handWritten) {
     const call = (uid: number, key: string) =>
       new Promise<void>((end) => this.#calls.push({ uid, key, code, end }));
-    return buildMachine(code, this.#hasClosures, call);
+    return buildMachine(code, sources, call);
   }
 
   async #deploy(): Promise<void> {
@@ -213,3 +243,8 @@ it('no deploy gives running work another meaning or loses an event, and check-up
   }
   for (const [name, count] of Object.entries(totals)) expect(count, name).toBeGreaterThan(0);
 });
+
+it.each(Array.from({ length: 4 * MORE }, (_, at) => at + 1))(
+  'a rebuild with other minified names or compiler options changes nothing (seed %i)',
+  (seed) => new Run(seed).rebuild(),
+);
