@@ -7,6 +7,7 @@ import type { HistoryEntry } from '../protocol/stored-actors.ts';
 import type { Executor } from './executor/executor.ts';
 import type { ActorTypes } from './model/actor-types.ts';
 import { isActiveIn } from './model/migration.ts';
+import type { ProgressEvent } from './owner/ports.ts';
 
 /**
  * The actor API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it.
@@ -62,6 +63,11 @@ export type ActorService = {
    * @throws HttpError 410 if the steps after that index have been discarded
    */
   watch(type: string, id: string, after: number | null): Promise<PreparedStream>;
+  /**
+   * Listens to the progress events of the actor `type/id`. The listener first gets the recent ones, with
+   * `isPast` set. Returns a function that removes the listener.
+   */
+  watchProgress(name: string, listener: (progress: ProgressEvent, isPast: boolean) => void): () => void;
   /** Returns the commit index of the actor's latest deletion after the index `after`, or 0 if there is none. */
   findDeletion(type: string, id: string, after: number): Promise<number>;
   /** Returns a random secret that all nodes share and no client knows. Valid only after a successful read or write. */

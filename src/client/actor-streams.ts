@@ -1,6 +1,7 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { RICH_JSON } from '../protocol/rich-json.ts';
+import { RICH_JSON, revive } from '../protocol/rich-json.ts';
+import { DELTA_JSON, type DeltaBase, expandSnapshot } from '../protocol/snapshot-deltas.ts';
 import { refusal } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
@@ -16,11 +17,20 @@ export type Followed = {
   readonly id: string;
   /** The index after which its snapshots begin, or the cursor that a node has given for that index. */
   readonly since: number | string;
+  /** Comes from the read before the stream, and lets its first snapshot be a delta. */
+  readonly base?: DeltaBase | undefined;
+  /** Called with each event that an invocation emits. */
+  readonly onProgress?: ((event: never) => void) | undefined;
   /** Called when the connection is made, and when it is lost. */
   readonly onConnection?: ((isConnected: boolean) => void) | undefined;
 };
 
-type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection'> & {
+export type Listeners = Pick<Followed, 'onConnection' | 'onProgress'>;
+
+type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection' | 'onProgress'> & {
+  base?: Followed['base'];
+  /** The serial of its last progress event, or 0. A new connection continues after that. */
+  serial: number;
   since: Followed['since'];
   /** How many nodes in a row no longer had its snapshots. */
   misses: number;
@@ -28,11 +38,14 @@ type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection'> & {
   error(error: RequestFailed): void;
 };
 
-/** An event of `POST /actors`: a snapshot or a refusal for the actor at this place of the request. */
+/** An event of `POST /actors`: a snapshot's cursor, a progress event or a refusal for the actor at this place of the request. */
 type Line = { readonly actor: number } & (
-  | { readonly snapshot: { readonly index: number }; readonly cursor?: string }
+  | { readonly cursor?: string }
+  | { readonly serial: number; readonly event: Json }
   | { readonly status: number; readonly error: Json }
 );
+
+export const ACCEPTED_STREAM = `text/event-stream, ${RICH_JSON}, ${DELTA_JSON}`;
 
 /** Nodes take so many actors in one request. Further ones get another connection. */
 const MAX_ACTORS = 1000;
@@ -57,6 +70,7 @@ export function followActor(connection: Connection, actor: Followed): Observable
       .find(({ hasRoom }) => hasRoom)
       ?.add({
         ...actor,
+        serial: 0,
         misses: 0,
         next: (snapshot) => subscriber.next(snapshot),
         error: (error) => subscriber.error(error),
@@ -119,13 +133,23 @@ class SharedStream {
   #attempt(node: ClusterNode): Observable<unknown> {
     const [startedAtMs, asked] = [nowMs(), [...this.#watchers]];
     this.#asked = asked.length;
+    /** The text to which each actor's next delta refers. */
+    const texts = asked.map(({ base }) => base?.text ?? '');
     const request: Request = {
       type: 'subscribe',
       key: '',
       method: 'POST',
       path: '/actors',
-      headers: { accept: `text/event-stream, ${RICH_JSON}` },
-      body: JSON.stringify({ actors: asked.map(({ type, id, since }) => ({ type, id, since })) }),
+      headers: { accept: ACCEPTED_STREAM },
+      body: JSON.stringify({
+        actors: asked.map(({ type, id, since, serial, base }) => ({
+          type,
+          id,
+          since,
+          serial,
+          base: base?.hash,
+        })),
+      }),
     };
     const fail = (watcher: Watcher, status: number | undefined, reason: string) => {
       const details = { type: 'subscribe', key: `${watcher.type}/${watcher.id}`, node: node.url, status };
@@ -135,7 +159,13 @@ class SharedStream {
     const failed = new Set<Watcher>();
     /** The end of this request concerns only these. Actors that have joined since wait for the next one. */
     const served = () => asked.filter((watcher) => this.#watchers.has(watcher) && !failed.has(watcher));
-    const onEvent = ({ data, reached }: { readonly [name: string]: string | undefined }) => {
+    const onEvent = ({
+      data,
+      reached,
+      snapshot: sent = '',
+    }: {
+      readonly [name: string]: string | undefined;
+    }) => {
       if (reached !== undefined) {
         const [actor, cursor = ''] = reached.split(' ');
         const watcher = asked[Number(actor)];
@@ -143,7 +173,7 @@ class SharedStream {
       }
       const line = data === undefined ? null : (JSON.parse(data) as Line);
       // The refusals come first.
-      if (!isConnected && (line === null || 'snapshot' in line)) {
+      if (!isConnected && (line === null || !('status' in line))) {
         isConnected = true;
         this.#nodes.answered(node);
         for (const watcher of served()) {
@@ -153,9 +183,17 @@ class SharedStream {
       }
       const watcher = asked[line?.actor ?? -1];
       if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
-      if ('snapshot' in line) {
-        watcher.since = line.cursor ?? line.snapshot.index;
-        return watcher.next(line.snapshot);
+      if ('event' in line) {
+        watcher.serial = line.serial;
+        return watcher.onProgress?.(revive(line.event) as never);
+      }
+      if (!('status' in line)) {
+        const text = expandSnapshot(texts[line.actor] ?? '', sent);
+        const snapshot = JSON.parse(text);
+        texts[line.actor] = text;
+        watcher.base = undefined;
+        watcher.since = line.cursor ?? snapshot.index;
+        return watcher.next(snapshot);
       }
       if (line.status === 410 && watcher.misses + 1 < this.#connection.urls.length) {
         watcher.misses += 1;

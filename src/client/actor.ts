@@ -1,10 +1,11 @@
-import { catchError, concatMap, map, type Observable, of, startWith, takeUntil, tap } from 'rxjs';
+import { catchError, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
 import type { CreateArguments } from '../protocol/machine-types.ts';
-import { bodyOf, RICH_JSON } from '../protocol/rich-json.ts';
+import { bodyOf } from '../protocol/rich-json.ts';
+import { deriveBase, expandSnapshot } from '../protocol/snapshot-deltas.ts';
 import { abortable, aborts } from './abort.ts';
-import { type Followed, followActor } from './actor-streams.ts';
+import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
 import {
@@ -63,6 +64,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   readonly id: string;
   readonly #connection: Connection;
   readonly #target: Target;
+  readonly #emitted: Observable<EmittedFrom<M>>;
   readonly #signal: AbortSignal | undefined;
   /** Resolves when all earlier events have their outcome; null if they have. */
   #sent: Promise<unknown> | null = null;
@@ -71,10 +73,15 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     checkOptionNames('actor', options, WATCH_OPTIONS);
     const path = `/actors/${partOf('type', type)}/${partOf('id', id)}`;
     const target = { key: `${type}/${id}`, path, actor: { type, id } };
-    super((demand) =>
-      snapshotsOf<M>(connection, target, options.since, demand).pipe(
+    const observe = (demand: Demand, listeners: Listeners = {}) =>
+      snapshotsOf<M>(connection, target, options.since, demand, listeners).pipe(
         takeUntil(aborts(options.signal, connection.closed)),
-      ),
+      );
+    super(observe);
+    this.#emitted = new Observable<EmittedFrom<M>>((subscriber) =>
+      observe(AT_ONCE, { onProgress: (event) => subscriber.next(event) })
+        .pipe(concatMap(({ emitted }) => emitted))
+        .subscribe(subscriber),
     );
     this.id = id;
     this.#connection = connection;
@@ -106,7 +113,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
       found = await read();
       if (found.snapshot === undefined && failure !== undefined) throw failure;
     }
-    const { snapshot, since } = found;
+    const { snapshot, since, base } = found;
     if (snapshot === undefined) {
       const details = { type: 'ref', key: target.key, status: 404, node: undefined, attempts: 1 };
       const reason = 'the actor does not exist; ref({ input }) creates it';
@@ -117,8 +124,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         id: this.id,
         name: target.key,
         send: (event, options) => this.send(event as never, options),
-        changes: (onConnection) =>
-          skippingGaps<M>(connection, target, { since, onConnection }, snapshot.index).pipe(
+        changes: (listeners) =>
+          skippingGaps<M>(connection, target, { since, base, ...listeners }, snapshot.index).pipe(
             takeUntil(aborts(this.#signal, connection.closed)),
           ),
       },
@@ -281,11 +288,13 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    */
   async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
     checkOptionNames('getSnapshot', options, READ_OPTIONS);
-    return (await readActor<M>(this.#connection, this.#target, options)).snapshot;
+    const { key, path } = this.#target;
+    const { status, body } = await read(this.#connection, { key, path, type: 'getSnapshot' }, options);
+    return status === 404 ? undefined : new ExplainedSnapshot<M>(body as never);
   }
 
   /**
-   * Calls a function with each event that the actor emits from now on; with `*`, for all types.
+   * Calls a function with each event that the actor or its invocations emit from now on; with `*`, for all types.
    *
    * @example
    * order.on('paid', ({ amount }) => console.log(amount));
@@ -294,9 +303,10 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     type: T,
     handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T })) => void,
   ): { unsubscribe(): void } {
-    return this.subscribe(({ emitted }) => {
-      for (const event of emitted) if (type === '*' || event.type === type) handle(event as never);
+    const subscription = this.#emitted.subscribe((event) => {
+      if (type === '*' || event.type === type) handle(event as never);
     });
+    return { unsubscribe: () => subscription.unsubscribe() };
   }
 }
 
@@ -309,10 +319,14 @@ async function readActor<M extends AnyStateMachine>(
   snapshot: ExplainedSnapshot<M> | undefined;
   index: number;
   since: Cursor['since'];
+  base: Cursor['base'];
   isExplicit: boolean;
 }> {
   const { status, body, index, cursor } = await read(connection, { key, path, type: 'getSnapshot' }, options);
+  // The snapshot revives the body in place, so the base comes first.
+  const base = status === 404 ? undefined : deriveBase(body as object);
   return {
+    base,
     snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never),
     index,
     since: cursor ?? index,
@@ -320,7 +334,7 @@ async function readActor<M extends AnyStateMachine>(
   };
 }
 
-type Cursor = Pick<Followed, 'since' | 'onConnection'>;
+type Cursor = Omit<Followed, 'type' | 'id'>;
 
 /** The snapshots after an index. A loop sets the pace of its connection, so it cannot share one. */
 function changesOf<M extends AnyStateMachine>(
@@ -329,12 +343,15 @@ function changesOf<M extends AnyStateMachine>(
   cursor: Cursor,
   demand: Demand,
 ): Observable<ActorSnapshot<M>> {
-  const headers = { accept: `text/event-stream, ${RICH_JSON}` };
+  const headers = { accept: ACCEPTED_STREAM };
   const request = { key, path, headers, type: 'subscribe', method: 'GET' } as const;
   const sent: Observable<unknown> =
     demand === AT_ONCE
       ? followActor(connection, { ...actor, ...cursor })
-      : follow(connection, request, cursor.since, demand).pipe(map(({ data }) => JSON.parse(data.join())));
+      : follow(connection, request, cursor.since, demand).pipe(
+          scan((previous, { data }) => expandSnapshot(previous, data.join()), ''),
+          map((text) => JSON.parse(text)),
+        );
   return sent.pipe(
     map((snapshot) => new ActorSnapshot<M>(snapshot as never)),
     tap(({ index }) => connection.saw(index)),
@@ -346,13 +363,14 @@ function snapshotsOf<M extends AnyStateMachine>(
   target: Target,
   since: number | undefined,
   demand: Demand,
+  listeners: Listeners,
 ): Observable<ActorSnapshot<M>> {
-  if (since !== undefined) return changesOf(connection, target, { since }, demand);
+  if (since !== undefined) return changesOf(connection, target, { since, ...listeners }, demand);
   return abortable((signal) =>
     readActor<M>(connection, target, { signal, consistency: 'linearizable' }),
   ).pipe(
-    concatMap(({ snapshot, since }) => {
-      const changes = changesOf<M>(connection, target, { since }, demand);
+    concatMap(({ snapshot, since, base }) => {
+      const changes = changesOf<M>(connection, target, { since, base, ...listeners }, demand);
       return snapshot === undefined ? changes : changes.pipe(startWith(snapshot));
     }),
   );
@@ -381,12 +399,12 @@ function skippingGaps<M extends AnyStateMachine>(
     catchError((error) => {
       if (error?.status !== 410) throw error;
       return present.pipe(
-        concatMap(({ snapshot, index, since }) => {
+        concatMap(({ snapshot, index, since, base }) => {
           if (snapshot === undefined)
             return of(
               new ActorSnapshot<M>({ value: null, context: null, status: 'stopped', index } as never),
             );
-          const later = skippingGaps<M>(connection, target, { ...cursor, since }, snapshot.index);
+          const later = skippingGaps<M>(connection, target, { ...cursor, since, base }, snapshot.index);
           return snapshot.index === last ? later : later.pipe(startWith(snapshot));
         }),
       );

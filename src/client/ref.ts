@@ -8,6 +8,7 @@ import type {
   Readable,
   SnapshotFrom,
 } from 'xstate';
+import type { Listeners } from './actor-streams.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import type { CallOptions } from './perform.ts';
 import { ActorSnapshot } from './snapshots.ts';
@@ -39,7 +40,7 @@ export type Remote<M extends AnyStateMachine> = {
   readonly name: string;
   send(event: EventFromLogic<M>, options: CallOptions): Promise<unknown>;
   /** The snapshots after the first. They end when the client is closed. */
-  changes(onConnection: (isConnected: boolean) => void): Observable<ActorSnapshot<M>>;
+  changes(listeners: Listeners): Observable<ActorSnapshot<M>>;
 };
 
 export type Listener<T> = Observer<T> | ((value: T) => void);
@@ -107,7 +108,8 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     }
     const onConnection = (isConnected: boolean) =>
       this.#update({ status: isConnected ? 'connected' : 'reconnecting' });
-    this.#subscription = remote.changes(onConnection).subscribe({
+    const onProgress = (event: EmittedFrom<M>) => this.#emitted.next(event);
+    this.#subscription = remote.changes({ onConnection, onProgress }).subscribe({
       next: (snapshot) => this.#take(snapshot),
       error: (error) => {
         this.#show(refSnapshot(this.#snapshot, { status: 'error', error, emitted: [] }));
@@ -159,7 +161,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     return detached(subscription);
   };
 
-  /** Calls a function with each event of this type that the actor emits from now on; with `*`, for all types. */
+  /** Calls a function with each event of this type that the actor or its invocations emit from now on; with `*`, for all types. */
   readonly on: ActorRef<RefSnapshot<M>, EventFromLogic<M>, EmittedFrom<M>>['on'] = (type, handle) =>
     detached(
       this.#emitted.subscribe((event) => (type === '*' || event.type === type) && handle(event as never)),

@@ -55,7 +55,8 @@ export function follow(
       const texts: string[] = [];
       const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': cursor };
       return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
-        mergeMap(({ id, data }) => {
+        mergeMap(({ id, event, data }) => {
+          if (event === 'progress') return [];
           if (data !== undefined) texts.push(data);
           if (id === undefined) return [];
           // Events without data show how far the stream is. Libraries for server-sent events hide them.

@@ -56,6 +56,7 @@ export function conflictBackend(node: ConflictNode, { types, executor }: UserCod
     messages: refuse,
     counts: refuse,
     watch: refuse,
+    watchProgress: () => () => {},
     findDeletion: refuse,
     secret: () => '',
   };

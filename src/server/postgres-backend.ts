@@ -255,6 +255,7 @@ function createBackend(parts: Parts): OpenBackend {
         types,
         executor: parts.executor,
         hasOtherCode: worker.hasOtherCode,
+        watchProgress: router.progress.watch,
         secret: () => database.secret,
         request(op) {
           worker.witness(op.ifIndex);

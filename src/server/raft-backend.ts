@@ -121,6 +121,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       if (after !== null && !streams.reachesBack(name, index)) throw changesGone(index);
       return { index, open: (sink) => (streams.isClosed ? sink.end() : streams.open(sink, name, index)) };
     },
+    watchProgress: (name, listener) => node.progress.watch(name, listener),
     async findDeletion(type, id, after) {
       const name = nameOf(type, id);
       await awaitReadable(node, null);

@@ -6,6 +6,7 @@ import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { HISTORY_BYTES } from '../../src/replica/raft/keys/history.ts';
 import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { ProgressRelay } from '../../src/stores/progress-relay.ts';
 import type { NodeStatus, ServedNode } from '../../src/stores/raft/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
@@ -13,6 +14,7 @@ import { codeOf } from './in-process.ts';
 
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */
 export class MemoryNode implements ServedNode {
+  readonly progress = new ProgressRelay(() => null);
   readonly id = 'n1';
   readonly clusterId = 'memory';
   readonly syncs = new Subject<number>();

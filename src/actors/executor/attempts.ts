@@ -12,6 +12,7 @@ import type { InvocationUpdate } from '../step/result.ts';
 import { formatName } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerHost } from './ports.ts';
+import { ProgressEncoder } from './progress.ts';
 import type { AttemptOrder, Report } from './protocol.ts';
 
 type AttemptsHost = RunnerHost & {
@@ -24,6 +25,7 @@ type AttemptsHost = RunnerHost & {
 /** An actor that has open invocations as of its latest commit. */
 type InvokingActor = {
   readonly refs: CommittedRefs;
+  readonly progress: ProgressEncoder;
   /** The running attempts, keyed by invocation key. */
   readonly running: Map<string, Attempt>;
   /** Events buffered for callback actors that have not started yet, keyed by invocation key. */
@@ -129,6 +131,7 @@ export class Attempts {
   #getActor(name: string): InvokingActor {
     const actor = this.#actors.get(name) ?? {
       refs: new CommittedRefs(),
+      progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#complain(name, problem)),
       running: new Map(),
       early: new Map(),
     };
@@ -174,12 +177,19 @@ export class Attempts {
       nowMs: context.nowMs,
       timers,
       settle: (result) => this.#settle(attempt, result),
-      startLogic() {
+      startLogic: () => {
         actor.refs.connect(live, self);
         if (source.isPromise) xstate.identify(self, child.key, child.key);
+        self.on('*', (event) => this.#reportProgress(attempt, event));
         return xstate.startWork(self, logic);
       },
     });
+  }
+
+  #reportProgress({ order, actor, outcome }: Attempt, emitted: AnyEventObject): void {
+    if (outcome !== undefined) return;
+    const event = actor.progress.encode(emitted, this.#host.nowMs());
+    if (event !== null) this.#host.report({ type: 'progress', id: order.id, event });
   }
 
   #limitTime(attempt: Attempt, timeoutMs: number): void {

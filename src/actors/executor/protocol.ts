@@ -1,4 +1,5 @@
 import type { ActorChange, ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
@@ -106,6 +107,8 @@ export type ActorReport =
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
+  /** The attempt `id` has emitted an event for the actor's watchers. */
+  | { readonly type: 'progress'; readonly id: number; readonly event: JsonText }
   /** Asks the node to suspend the actor, because its code was interrupted or has sent too many events. */
   | ({ readonly type: 'fault'; readonly name: string } & Suspension)
   /** An attempt has ended. If `retriedError` is set, the node retries it. Otherwise its result came as an `event`. */

@@ -20,6 +20,8 @@ type InvocationsHost = OwnerHost & {
 
 /** An actor that has unfinished invocations as of its latest commit. */
 type InvokingActor = {
+  /** The index of the actor's latest committed step. */
+  index: number;
   readonly name: string;
   readonly open: Map<string, OpenInvocation>;
 };
@@ -113,6 +115,7 @@ export class Invocations {
    * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
+  #progressSerial = 0;
   #weight = 0;
   #isTicking = false;
   #isStopping = false;
@@ -174,7 +177,7 @@ export class Invocations {
   ): void {
     if (row?.needsRecovery !== true && step === null && !this.#actors.has(name)) return;
     const wanted = new Map(listInvocations(row).map((child) => [child.key, child]));
-    const actor = this.#actors.get(name) ?? { name, open: new Map() };
+    const actor = this.#actors.get(name) ?? { name, index: 0, open: new Map() };
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
     this.#host.executor.send({ type: 'follow', name, keys: [...wanted.keys()], step });
@@ -205,6 +208,24 @@ export class Invocations {
   isInheritedPromise(name: string, key: string | null): boolean {
     const open = key === null ? undefined : this.#actors.get(name)?.open.get(key);
     return open?.isInherited === true && open.source.isPromise;
+  }
+
+  /** Records the index of an actor's latest committed step, which its progress events carry. */
+  noteStep(name: string, index: number): void {
+    const actor = this.#actors.get(name);
+    if (actor !== undefined && index > actor.index) actor.index = index;
+  }
+
+  onProgress({ id, event }: Extract<ActorReport, { type: 'progress' }>): void {
+    const actor = this.#running.get(id)?.actor;
+    if (actor === undefined) return;
+    this.#progressSerial = Math.max(this.#progressSerial + 1, Math.floor(1000 * this.#host.wallMs()));
+    this.#host.publishProgress?.({
+      name: actor.name,
+      index: actor.index,
+      serial: this.#progressSerial,
+      event,
+    });
   }
 
   onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {

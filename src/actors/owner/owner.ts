@@ -294,6 +294,7 @@ export class Owner {
       if (message.type === 'steps') this.#turns.onSteps(message.turns);
       else if (message.type === 'event') this.#submitEvent(message);
       else if (message.type === 'settled') this.#invocations.onSettled(message);
+      else if (message.type === 'progress') this.#invocations.onProgress(message);
       else if (message.type === 'fault') this.#submitFault(message);
       else this.#recover(message);
     }
@@ -466,6 +467,7 @@ export class Owner {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);
+      this.#invocations.noteStep(name, emitted === undefined ? (actor.index ?? 0) : index);
       if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
       if (row !== null && emitted !== undefined)
         this.#host.observer()?.(this.#describeStep(done, row, emitted));

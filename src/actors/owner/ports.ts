@@ -1,3 +1,4 @@
+import type { JsonText } from '../../../machines/json.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
@@ -13,6 +14,8 @@ export type OwnerHost = {
   readonly timers: Timers;
   /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
+  /** Sends a progress event to the actor's watchers. Omitted if the host has no clients that watch. */
+  readonly publishProgress?: ((progress: ProgressEvent) => void) | undefined;
   /** Receives measurements for the metrics. */
   readonly measure?: ((measurement: Measurement) => void) | undefined;
   /**
@@ -55,4 +58,15 @@ export type Backlog = {
   readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
   /** The number of actor-to-actor messages waiting for delivery, and the number of dead letters (`undelivered`). */
   readonly outbox: { readonly waiting: number; readonly undelivered: number };
+};
+
+/** An event that a promise, callback or observable has emitted. It is sent to current watchers, and never stored. */
+export type ProgressEvent = {
+  /** The actor, as `type/id`. */
+  readonly name: string;
+  /** The index of the actor's latest committed step. Watchers get the event after that step, if they may read it. */
+  readonly index: number;
+  /** Grows with each event. It starts at the owner's time in microseconds, so it keeps growing under the next owner. */
+  readonly serial: number;
+  readonly event: JsonText;
 };

@@ -1,9 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { JsonText } from '../../../machines/json.ts';
+import { type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
+import type { ProgressEvent } from '../../actors/owner/ports.ts';
 import { formatSnapshot, parseHead } from './actor-answers.ts';
 import { type Ask, type Grant, isDenial, type Limit, UNLIMITED } from './authorization.ts';
 import type { ActorCursors } from './cursors.ts';
@@ -170,11 +171,15 @@ type Unseen = {
   readonly history: Permission | null;
 };
 
+type ProgressAccess = 'all' | 'type' | 'nothing';
+
 /** Decides which steps a client may see in the watch stream of one actor, and redacts them. */
 export class StreamDisclosure {
   readonly #read: Permission;
   readonly #cursors: ActorCursors | null;
   readonly #unseen: Unseen | null;
+  /** What the client may see of the progress events that follow the step `index`. */
+  #progress: { readonly index: number; readonly shown: ProgressAccess } | null = null;
 
   private constructor(read: Permission, cursors: ActorCursors | null, unseen: Unseen | null) {
     this.#read = read;
@@ -221,6 +226,23 @@ export class StreamDisclosure {
     };
   }
 
+  /** Like `decide`, for a progress event. The client sees it as if the step before it had emitted it. */
+  decideProgress({ index, event }: ProgressEvent): ReturnType<StreamDisclosure['decide']> {
+    const read = this.#read;
+    const format = (shown: ProgressAccess) => {
+      if (shown === 'nothing') return null;
+      if (shown === 'type') return toJson({ type: JSON.parse(event).type });
+      return read.caller.isRich ? event : withoutTypes(event);
+    };
+    if (this.#unseen !== null && index < Math.max(this.#unseen.first, this.#unseen.last)) return null;
+    if (read.isUnconditional) return format('all');
+    if (this.#progress?.index === index) return format(this.#progress.shown);
+    return async () => {
+      this.#progress = { index, shown: await findProgressAccess(read, index) };
+      return format(this.#progress.shown);
+    };
+  }
+
   /** Returns the cursor from which the client can resume the stream after `index`. */
   cursorOf(index: number): string {
     // Do not sign the index of an old step: its cursor would give access to later steps without `history` permission.
@@ -238,6 +260,25 @@ export class StreamDisclosure {
     if (shown === null) await this.#read.check();
     return shown;
   }
+}
+
+async function findProgressAccess(read: Permission, index: number): Promise<ProgressAccess> {
+  const text = await readStep(read, index);
+  if (text === null) return 'nothing';
+  const access = read
+    .findLimit({ text })
+    .then((limit): ProgressAccess => (limit === null || limit.show.includes('emitted') ? 'all' : 'type'));
+  return (await unlessDenied(access)) ?? 'nothing';
+}
+
+/** Reads an actor's view after the step `index`. Returns null if the store no longer has it. */
+async function readStep({ caller, type, id }: Permission, index: number): Promise<JsonText | null> {
+  const { outcome } = await caller.actors.read(type.name, id, index);
+  if (outcome.type !== 'look_ok') throw failure(outcome);
+  if (outcome.written === index) return outcome.view;
+  const history = await caller.actors.history(type.name, id, { after: index - 1, limit: 1 }, index);
+  const entry = history?.items[0];
+  return entry?.index === index ? entry.step.view : null;
 }
 
 /** Reports whether a step's JSON describes the deletion of the actor. */

@@ -6,9 +6,9 @@ import {
   encodeIdempotencyKey,
   type IdempotencyKey,
 } from '../../../machines/operations.ts';
-import type { Answer, PreparedStream } from '../../actors/actor-service.ts';
+import type { Answer } from '../../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../actors/model/errors.ts';
-import { asEvents, type EventSink } from './change-streams.ts';
+import type { EventSink } from './change-streams.ts';
 import { type Cursor, parseCursor, parseEtags } from './headers.ts';
 import type { RouteContext } from './route-context.ts';
 
@@ -93,22 +93,6 @@ export function parseSince({ headers, query }: FastifyRequest): Cursor | null {
   return (
     parseCursor(headers['last-event-id'], 'Last-Event-ID') ?? parseCursor((query as Query).since, 'since')
   );
-}
-
-/**
- * Streams changes as server-sent events. The stream starts after the index in the `Last-Event-ID` header or the `since`
- * parameter. Without either, it sends only new changes.
- */
-export async function watch(
-  routes: RouteContext,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  prepare: (since: Cursor | null) => Promise<PreparedStream>,
-): Promise<FastifyReply> {
-  const { index, open, cursorOf } = await prepare(parseSince(request));
-  const sink = beginEvents(routes, reply, { 'actorum-index': index });
-  if (sink !== null) open(asEvents(sink, cursorOf));
-  return reply;
 }
 
 /**

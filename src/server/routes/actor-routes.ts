@@ -26,7 +26,7 @@ import {
   wantsEvents,
 } from '../http/headers.ts';
 import { addClientResource, addResource, type RouteContext } from '../http/route-context.ts';
-import { formatPage, parseCondition, parsePage, watch, withConditions } from '../http/route-helpers.ts';
+import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import {
   type ActorCall,
@@ -38,7 +38,7 @@ import {
   requireType,
 } from './actor-calls.ts';
 import { checkWhere, countActors, isWhere, listActors, parseWhere, type Selection } from './actor-lists.ts';
-import { prepareActor, waitFor, watchMany } from './actor-watches.ts';
+import { waitFor, watchMany, watchOne } from './actor-watches.ts';
 
 /** The routes under `/actors`, which read, change, list and watch actors. */
 
@@ -67,7 +67,7 @@ export function addActorRoutes(routes: RouteContext): void {
       const { actor, id } = parseTarget(request);
       const isStream = wantsEvents(request);
       const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
-      if (isStream) return watch(routes, request, reply, (since) => prepareActor(caller, actor, id, since));
+      if (isStream) return watchOne(routes, caller, { type: actor, id }, request, reply);
       if (Object.keys(query).some((name) => name !== 'since'))
         return waitFor(caller, actor, id, query, reply);
       return read(caller, actor, id, request, reply);

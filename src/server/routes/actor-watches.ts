@@ -5,14 +5,20 @@ import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
 import { isActiveIn } from '../../actors/model/migration.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { ProgressEvent } from '../../actors/owner/ports.ts';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
+import { DELTA_JSON, deriveBase } from '../../protocol/snapshot-deltas.ts';
 import { isCount, isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { describeState, type Head, parseHead } from '../http/actor-answers.ts';
+import { asEvents } from '../http/change-streams.ts';
+import { DeltaEncoder } from '../http/delta-encoder.ts';
 import { type Caller, isDeletion, type Permission, StreamDisclosure } from '../http/disclosure.ts';
 import { type Cursor, etag, parseCursor, parseJsonBody } from '../http/headers.ts';
+import { type MergedSink, mergeProgress } from '../http/progress-merge.ts';
 import type { RouteContext } from '../http/route-context.ts';
-import { beginEvents } from '../http/route-helpers.ts';
+import { beginEvents, parseSince } from '../http/route-helpers.ts';
 import { admit, checkStatus, readActor } from './actor-calls.ts';
 
 /** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
@@ -21,37 +27,110 @@ import { admit, checkStatus, readActor } from './actor-calls.ts';
 const RECHECK_MS = 60_000;
 
 type ActorSink = ChangeSink & {
+  /** Sends a progress event. If omitted, the stream has only snapshots. */
+  emit?(event: JsonText, serial: number): boolean;
   /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
   schedule?(decide: () => Promise<void>): void;
 };
 
 type ActorStream = Required<Omit<PreparedStream, 'open'>> & { open(sink: ActorSink): void };
 
-/**
- * Authorizes and prepares a stream of an actor's snapshots.
- * @throws HttpError if the client may not read the actor, or the snapshots after `since` are no longer stored
- */
-export async function prepareActor(
+/** An actor of `POST /actors`. `base` is the hash of a `DeltaBase` that the client has from a read. */
+type Watched = {
+  readonly type: string;
+  readonly id: string;
+  readonly since: Cursor | null;
+  readonly base: number | null;
+  /** The serial of the last progress event that the client has, or 0. Null if it wants none from before this request. */
+  readonly serial: number | null;
+};
+
+/** Streams one actor's snapshots, after the index in `Last-Event-ID` or `since`, or else from now on. */
+export async function watchOne(
+  routes: RouteContext,
   caller: Caller,
-  type: string,
-  id: string,
-  since: Cursor | null,
-): Promise<ActorStream> {
-  return prepareAdmitted(await admit(caller, 'read', type, id), since);
+  { type, id }: Pick<Watched, 'type' | 'id'>,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const since = parseSince(request);
+  const { index, open, cursorOf } = await prepareAdmitted(await admit(caller, 'read', type, id), since);
+  const response = beginEvents(routes, reply, { 'actorum-index': index });
+  if (response === null) return reply;
+  const events = asEvents(response, cursorOf);
+  const deltas = createEncoder(caller);
+  response.on('close', () => deltas?.close());
+  open({
+    ...events,
+    change: (at, data) => events.change(at, deltas?.encode(data) ?? data),
+    emit: (event) => response.destroyed || response.writableEnded || response.write(formatProgress(event)),
+  });
+  return reply;
 }
 
-async function prepareAdmitted(read: Permission, since: Cursor | null): Promise<ActorStream> {
+function createEncoder({ headers }: Caller, base?: string): DeltaEncoder | null {
+  return headers?.accept?.includes(DELTA_JSON) ? new DeltaEncoder(base) : null;
+}
+
+function formatProgress(data: JsonText): string {
+  return `event: progress\ndata: ${data}\n\n`;
+}
+
+/** The most actors that one request reads to find their `DeltaBase`. The others begin with a whole snapshot. */
+const MAX_BASES = 16;
+
+/** Authorizes and prepares the streams of many actors. An error that concerns only one actor takes its place. */
+function prepareMany(
+  caller: Caller,
+  actors: readonly Watched[],
+  toHttpError: (error: unknown) => HttpError,
+): Promise<((ActorStream & { readonly deltas: DeltaEncoder | null }) | HttpError)[]> {
+  const withBase = new Set(actors.filter(({ base }) => base !== null).slice(0, MAX_BASES));
+  const prepare = async (actor: Watched) => {
+    try {
+      const read = await admit(caller, 'read', actor.type, actor.id);
+      const present = withBase.has(actor) ? (await readActor(read, null)).text : null;
+      const base = present === null ? undefined : deriveBase(JSON.parse(present));
+      const stream = await prepareAdmitted(read, actor.since, actor.serial);
+      return { ...stream, deltas: createEncoder(caller, base?.hash === actor.base ? base.text : undefined) };
+    } catch (error) {
+      // On overload or an outage, fail the whole request, so that the client tries another node.
+      if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
+      return toHttpError(error);
+    }
+  };
+  return Promise.all(actors.map(prepare));
+}
+
+/** @throws HttpError 410 if the snapshots after `since` are no longer stored */
+async function prepareAdmitted(
+  read: Permission,
+  since: Cursor | null,
+  serial: number | null = null,
+): Promise<ActorStream> {
   const [{ index, open }, disclosure] = await StreamDisclosure.open(read, since);
+  const isWanted = (progress: ProgressEvent, isPast: boolean) => {
+    // Whatever follows a step that the client lacks is new to it.
+    if (serial !== null && progress.index > index) return true;
+    return serial ? progress.serial > serial : !isPast;
+  };
+  const watchProgress = (listener: (progress: ProgressEvent) => void) =>
+    read.caller.actors.watchProgress(nameOf(read.type.name, read.id), (progress, isPast) => {
+      if (isWanted(progress, isPast)) listener(progress);
+    });
   return {
     index,
     cursorOf: (at) => disclosure.cursorOf(at),
-    open: (sink) => open(filterSink(sink, read, disclosure)),
+    open(sink) {
+      const filtered = filterSink(sink, read, disclosure);
+      open(sink.emit === undefined ? filtered : mergeProgress(filtered, watchProgress));
+    },
   };
 }
 
 /** Wraps `sink` so that it gets only what the client may see. The stream pauses while the `authorize` hook runs. */
-function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): ChangeSink {
-  const { schedule = (decide) => void decide() } = sink;
+function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): MergedSink {
+  const { schedule = (decide) => void decide(), emit = () => true } = sink;
   let checkedMs = monotonicMs();
   let isDeciding = false;
   let hasFailed = false;
@@ -60,26 +139,27 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
     hasFailed = true;
   };
-  const send = (at: number, text: JsonText | null) => !hasFailed && (text === null || sink.change(at, text));
   // Reauthorizes the stream if due. It is called on changes too, because a slow client gets no keep-alives.
   const recheckIfDue = () => {
     if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
     checkedMs = monotonicMs();
     read.check().catch(fail);
   };
+  const pass = (decision: ReturnType<StreamDisclosure['decide']>, write: (text: JsonText) => boolean) => {
+    recheckIfDue();
+    const send = (text: JsonText | null) => !hasFailed && (text === null || write(text));
+    if (typeof decision !== 'function') return send(decision);
+    isDeciding = true;
+    const finish = (text: JsonText | null) => {
+      isDeciding = false;
+      if (send(text)) resume();
+    };
+    schedule(() => decision().then(finish).catch(fail));
+    return false;
+  };
   return {
-    change(at, data) {
-      recheckIfDue();
-      const decision = disclosure.decide(at, data);
-      if (typeof decision !== 'function') return send(at, decision);
-      isDeciding = true;
-      const finish = (text: JsonText | null) => {
-        isDeciding = false;
-        if (send(at, text)) resume();
-      };
-      schedule(() => decision().then(finish).catch(fail));
-      return false;
-    },
+    change: (at, data) => pass(disclosure.decide(at, data), (text) => sink.change(at, text)),
+    emit: (progress) => pass(disclosure.decideProgress(progress), (text) => emit(text, progress.serial)),
     progress(at) {
       recheckIfDue();
       return !hasFailed && sink.progress(at);
@@ -146,16 +226,7 @@ export async function watchMany(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const toHttpError = (error: unknown) => routes.toHttpError(error, request, reply);
-  const streams = await Promise.all(
-    parseWatchedActors(request).map(({ type, id, since }) =>
-      prepareActor(caller, type, id, since).catch((error) => {
-        // On overload or an outage, fail the whole request, so that the client tries another node. Any other error is
-        // reported for this actor only.
-        if (error instanceof HttpError && (error.status === 429 || error.status > 500)) throw error;
-        return toHttpError(error);
-      }),
-    ),
-  );
+  const streams = await prepareMany(caller, parseWatchedActors(request), toHttpError);
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
   const turns = new Turns();
@@ -164,6 +235,7 @@ export async function watchMany(
   const closeAll = () => {
     for (const close of closers.values()) close();
     closers.clear();
+    for (const stream of streams) if (!(stream instanceof HttpError)) stream.deltas?.close();
   };
   const write = (text: string) => {
     if (reply.raw.writableLength > MAX_UNREAD_BYTES) {
@@ -201,8 +273,12 @@ export async function watchMany(
       change(index, data) {
         reached = isDeletion(data) ? index : Number.POSITIVE_INFINITY;
         const cursor = caller.ask === null ? undefined : toJson(stream.cursorOf(index));
-        return offer(`data: ${jsonObject({ actor, cursor, snapshot: data })}\n\n`);
+        if (stream.deltas === null)
+          return offer(`data: ${jsonObject({ actor, cursor, snapshot: data })}\n\n`);
+        // The client needs the snapshot's exact text, so that gets a field of its own.
+        return offer(`data: ${jsonObject({ actor, cursor })}\nsnapshot: ${stream.deltas.encode(data)}\n\n`);
       },
+      emit: (event, serial) => offer(formatProgress(jsonObject({ actor, serial, event }))),
       progress(index) {
         if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
         reached = index;
@@ -228,9 +304,7 @@ export async function watchMany(
   return reply;
 }
 
-function parseWatchedActors(
-  request: FastifyRequest,
-): readonly { type: string; id: string; since: Cursor | null }[] {
+function parseWatchedActors(request: FastifyRequest): readonly Watched[] {
   const body = parseJsonBody(request);
   const actors = isFields(body) ? body.actors : null;
   if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
@@ -238,12 +312,24 @@ function parseWatchedActors(
       `the body must be {"actors": [{"type", "id", "since"}]} with 1 to ${MAX_WATCHED} actors; an event needs a type and an id in the path`,
     );
   return actors.map((one, position) => {
-    const { type, id, since = '' } = isFields(one) ? one : { type: null, id: null };
+    const {
+      type,
+      id,
+      since = '',
+      base = null,
+      serial = null,
+    } = isFields(one) ? one : { type: null, id: null };
     if (typeof type !== 'string' || typeof id !== 'string' || !(isCount(since) || typeof since === 'string'))
       throw malformed(
         `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
       );
-    return { type, id, since: parseCursor(String(since), `actors[${position}].since`) };
+    return {
+      type,
+      id,
+      since: parseCursor(String(since), `actors[${position}].since`),
+      base: isCount(base) ? base : null,
+      serial: isCount(serial) ? serial : null,
+    };
   });
 }
 

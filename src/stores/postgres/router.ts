@@ -18,6 +18,7 @@ import { scopeToTarget } from '../../protocol/idempotency.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
+import { ProgressRelay } from '../progress-relay.ts';
 import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
 import type { Topology, Worker, WorkerEvent } from './worker.ts';
@@ -79,6 +80,7 @@ export class Router {
   transport: TcpTransport | null = null;
   /** Emits the name of an actor when another worker has answered a request for it. */
   readonly forwarded = new Subject<string>();
+  readonly progress = new ProgressRelay(() => this.transport);
   readonly #own: string;
   readonly #worker: Worker;
   readonly #database: Database;
@@ -140,7 +142,7 @@ export class Router {
 
   /** Handles a batch of messages from another worker. */
   receive(lines: readonly Line[], from: string): void {
-    for (const { text, strings = [] } of lines) {
+    for (const { text, strings = [] } of this.progress.take(lines)) {
       const message = JSON.parse(strings.length === 0 ? text : lengthen({ text, strings })) as Message;
       if (message.type === 'request') this.#serve(from, message);
       else if (message.type === 'answer') this.#onAnswer(message);
@@ -234,6 +236,7 @@ export class Router {
 
   #onWorker(event: WorkerEvent): void {
     if (event.type === 'topology') this.#follow(event.topology);
+    else if (event.type === 'progress') this.progress.publish(event.progress);
     else if (event.type === 'adopted') this.#advance();
     else if (event.type === 'abandoned') this.#onAbandoned(event.inDoubt);
     else if (event.type === 'rebalance')

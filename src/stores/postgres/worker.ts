@@ -9,7 +9,7 @@ import {
 } from '../../../machines/durable/ownership.machine.ts';
 import { unavailable } from '../../actors/model/errors.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import type { OwnerHost } from '../../actors/owner/ports.ts';
+import type { OwnerHost, ProgressEvent } from '../../actors/owner/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
@@ -75,6 +75,7 @@ export type WorkerEvent =
   /** This worker needs partitions or has released some, so the other workers should rebalance. */
   | { readonly type: 'rebalance' }
   | { readonly type: 'adopted' }
+  | { readonly type: 'progress'; readonly progress: ProgressEvent }
   /**
    * The worker's session has ended, and its pending requests will never complete. Requests to the actors in `inDoubt`
    * may have been committed; all others were not.
@@ -431,6 +432,7 @@ export class Worker {
       timers: session.timers,
       wallMs,
       hasOtherCode: this.hasOtherCode,
+      publishProgress: (progress: ProgressEvent) => this.events.next({ type: 'progress', progress }),
       observer: () => null,
       wake: () => this.#wake(),
     };

@@ -23,6 +23,7 @@ import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
+import { ProgressRelay } from '../progress-relay.ts';
 import { type Compaction, Compactor } from './compaction.ts';
 import { Founding } from './founding.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
@@ -71,6 +72,7 @@ const MAX_TRANSFER_DELAYS = 1000;
 
 /** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
+  readonly progress: ProgressRelay;
   readonly syncs: Observable<number>;
   readonly measurements: Observable<Measurement>;
   /** Emits each time log entries are applied to the state machine. */
@@ -93,6 +95,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { timers } = clock;
     const wire = new PeerWire(id, transport, LIN_KV, streams);
     const measurements = new Subject<Measurement>();
+    const progress = new ProgressRelay(() => transport);
     super(
       id,
       voters,
@@ -102,6 +105,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         wire,
         executor,
         maxPromises,
+        publishProgress: progress.publish,
         measure: (measurement) => measurements.next(measurement),
       },
       {
@@ -123,6 +127,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#streams = streams;
     this.#wire = wire;
     this.#timers = timers;
+    this.progress = progress;
     this.syncs = syncs.asObservable();
     this.measurements = measurements.asObservable();
     this.applied = streams.applied.asObservable();
@@ -220,7 +225,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
-    const messages = this.#wire.decode(this.#health.takeReports(lines, from), from);
+    const messages = this.#wire.decode(this.#health.takeReports(this.progress.take(lines), from), from);
     if (messages.length > 0 && this.failure === null) this.deliver(this.#founding.admit(messages));
   }
 

@@ -33,7 +33,7 @@ import { StepDown } from './step-down.ts';
  * needed to run actors.
  */
 export type ClusterPorts = Omit<Ports, 'disk'> &
-  Pick<OwnerHost, 'executor' | 'maxPromises' | 'measure'> & {
+  Pick<OwnerHost, 'executor' | 'maxPromises' | 'measure' | 'publishProgress'> & {
     /** Calls `run` after all input that has already arrived has been passed to the node. */
     defer(run: () => void): void;
   };

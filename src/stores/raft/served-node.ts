@@ -10,6 +10,7 @@ import type { ReadObstacle } from '../../replica/raft/read-gate.ts';
 import type { FrozenItems } from '../../replica/raft/state-items.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
+import type { ProgressRelay } from '../progress-relay.ts';
 import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';
 import type { NodeActors } from './node-actors.ts';
@@ -71,6 +72,7 @@ export type ServedNode = {
   /** Returns a point-in-time view of the entire replicated state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };
   readonly actors: NodeActors;
+  readonly progress: ProgressRelay;
   readonly executor: Executor;
   /** How far the leader's wall clock is ahead of this node's, in milliseconds. */
   readonly clockSkewMs: number;

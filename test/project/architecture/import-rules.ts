@@ -65,7 +65,11 @@ const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker
 const LOADERS = '^src/cli/(main|node)\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
-const CLIENT = ['^src/client/', '^src/protocol/(actor-lists|machine-types|rich-json)\\.ts$'];
+const CLIENT = [
+  '^src/client/',
+  '^src/protocol/(actor-lists|machine-types|rich-json|snapshot-deltas)\\.ts$',
+  '^src/util/hash\\.ts$',
+];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 

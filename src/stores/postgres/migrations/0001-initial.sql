@@ -336,7 +336,10 @@ begin
     on conflict (name) do update set
       index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
       since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
-      summary = excluded.summary, view = excluded.view, details = excluded.details, listing = excluded.listing;
+      summary = excluded.summary, listing = excluded.listing,
+      -- Assigning a column to itself keeps its TOAST pointer. An equal new value would be written to the WAL again.
+      view = case when actor_rows.view = excluded.view then actor_rows.view else excluded.view end,
+      details = case when actor_rows.details = excluded.details then actor_rows.details else excluded.details end;
   end if;
   if deleted is not null then
     fields := string_to_array(deleted, E'\x01,');

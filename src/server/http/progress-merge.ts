@@ -1,0 +1,82 @@
+import type { JsonText } from '../../../machines/json.ts';
+import type { ChangeSink } from '../../actors/actor-service.ts';
+import type { ProgressEvent } from '../../actors/owner/ports.ts';
+
+/** What may wait for one slow watcher. It misses further progress events, but no snapshot. */
+const MAX_WAITING = { events: 10_000, characters: 1024 * 1024 } as const;
+
+export type MergedSink = ChangeSink & {
+  /** Sends a progress event. If it returns false, the stream pauses until the `drain` event. */
+  emit(progress: ProgressEvent): boolean;
+};
+
+/**
+ * Merges an actor's progress events into the stream of its steps. They bypass the store, and so often arrive early. Each
+ * waits for the step after which it was emitted, and precedes the next one.
+ * @param watch subscribes to the progress events, and returns a function that unsubscribes
+ */
+export function mergeProgress(
+  sink: MergedSink,
+  watch: (listener: (progress: ProgressEvent) => void) => () => void,
+): ChangeSink {
+  const waiting: ProgressEvent[] = [];
+  let characters = 0;
+  /** All steps up to this index have been passed on. */
+  let reached = -1;
+  let nextStep: { readonly index: number; readonly data: JsonText } | null = null;
+  let hasRoom = true;
+  let isStorePaused = false;
+  const flush = () => {
+    while (hasRoom) {
+      const [first] = waiting;
+      if (first !== undefined && first.index <= reached) {
+        waiting.shift();
+        characters -= first.event.length;
+        hasRoom = sink.emit(first);
+      } else if (nextStep !== null) {
+        const { index, data } = nextStep;
+        nextStep = null;
+        reached = index;
+        hasRoom = sink.change(index, data);
+      } else return;
+    }
+  };
+  const flushForStore = () => {
+    flush();
+    isStorePaused = !hasRoom;
+    return hasRoom;
+  };
+  const offer = (progress: ProgressEvent) => {
+    if (waiting.length >= MAX_WAITING.events || characters >= MAX_WAITING.characters) return;
+    waiting.push(progress);
+    characters += progress.event.length;
+    flush();
+  };
+  return {
+    ...sink,
+    change(index, data) {
+      nextStep = { index, data };
+      return flushForStore();
+    },
+    progress(index) {
+      reached = index;
+      hasRoom &&= sink.progress(index);
+      return flushForStore();
+    },
+    on(event, listener) {
+      if (event === 'close') {
+        // A store listens for `close` once it has accepted the stream.
+        const unwatch = watch(offer);
+        return sink.on(event, () => {
+          unwatch();
+          listener();
+        });
+      }
+      return sink.on(event, () => {
+        hasRoom = true;
+        if (!isStorePaused) flush();
+        else if (flushForStore()) listener();
+      });
+    },
+  };
+}
