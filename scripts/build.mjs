@@ -56,6 +56,7 @@ const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   'check-worker': 'src/testing/model-check/worker.ts',
   executor: 'src/server/executor/main.ts',
+  'run-typescript': 'src/testing/processes/run-typescript.ts',
   'sim-worker': 'src/cli/sim-worker.ts',
   watchdog: 'src/actors/executor/watchdog.ts',
 };

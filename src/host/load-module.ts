@@ -1,11 +1,15 @@
-import { existsSync, statSync } from 'node:fs';
-import { extname, relative, resolve } from 'node:path';
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import { partOfPackage } from './package.ts';
 
 /** The file types that `loadModule` can load. */
 const ENDINGS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
+/** The codes with which Node.js refuses imports that a bundler accepts. */
+const NEEDS_BUNDLER =
+  /MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_(DIR_IMPORT|TYPESCRIPT)|IMPORT_(ASSERTION|ATTRIBUTE)/;
 
 /** Whether an argument of a command looks like a path, and not like a name: `./raft`, `raft.ts`. */
 export function isPath(argument: string): boolean {
@@ -27,20 +31,12 @@ export async function loadModule(path: string): Promise<Readonly<Record<string, 
   if (!statSync(file).isFile() || !ENDINGS.includes(extname(file))) {
     throw new UsageError(`"${path}" is not a module`, `name a file that ends with ${ENDINGS.join(', ')}`);
   }
-  const { createJiti } = await partOfPackage(() => import('jiti'));
-  const { import: load } = createJiti(file, {
-    tsconfigPaths: true,
-    jsx: { runtime: 'automatic' },
-    interopDefault: false,
-    // A cached module loads without Babel, 0.3 s sooner. jiti's default may be /tmp, where other users can write.
-    fsCache: existsSync('node_modules') && resolve('node_modules/.cache/jiti'),
-  });
   // A module may also start actors or timers, which fail later without a browser. Its exports are complete by then.
   const ignore = (error: unknown) =>
     void process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
   process.on('uncaughtException', ignore);
   try {
-    const exported = { ...(await load<object>(file)) };
+    const exported = exportsOf(await importFile(realpathSync(file)));
     await setTimeout(1);
     return exported;
   } catch (error) {
@@ -50,6 +46,28 @@ export async function loadModule(path: string): Promise<Readonly<Record<string, 
   }
 }
 
+/** JavaScript that Node.js can run is imported as it is, without loading a compiler. */
+async function importFile(file: string): Promise<object> {
+  const compile = async (method: 'import' | 'require') => {
+    const { compileAndLoad } = await partOfPackage(() => import('./typescript.ts'));
+    return compileAndLoad(file, method);
+  };
+  if (!/\.[cm]?js$/.test(file)) return compile('import');
+  return import(pathToFileURL(file).href).catch((refusal) => {
+    // The compiler also locates a syntax error, which Node.js does not.
+    if (!NEEDS_BUNDLER.test(refusal?.code) && !(refusal instanceof SyntaxError)) throw refusal;
+    // Node.js remembers an import that has failed, but `require` has another cache.
+    return compile('require');
+  });
+}
+
+/** An ES module that was compiled to CommonJS has all its exports under `default`. */
+function exportsOf(namespace: object): Record<string, unknown> {
+  const { 'module.exports': _, __esModule, ...all } = namespace as Record<string, unknown>;
+  const { default: compiled, ...named } = all;
+  return Object(compiled).__esModule ? { ...named, ...Object(compiled) } : all;
+}
+
 /** Says in one line which file fails, and why. */
 function explained(path: string, error: unknown): UsageError {
   if (isUsageError(error)) return new UsageError(`${path}: ${error.message}`, error.hint);
@@ -57,14 +75,26 @@ function explained(path: string, error: unknown): UsageError {
   const missing = /^Cannot find (?:module|package) '(.+?)'/.exec(message)?.[1];
   if (missing !== undefined) {
     const importer = /(?:imported from |^- )(\S.*)$/m.exec(message)?.[1] ?? path;
+    const specifier = isAbsolute(missing)
+      ? relative(dirname(importer), missing).replace(/^(?!\.\.)/, './')
+      : missing;
     return new UsageError(
-      `${near(importer)} imports "${missing}", which was not found`,
-      /^[./]/.test(missing) ? 'correct the import' : 'install that package in the project of the file',
+      `${near(importer)} imports "${specifier}", which was not found`,
+      /^[./]/.test(specifier) ? 'correct the import' : 'install that package in the project of the file',
+    );
+  }
+  const [, file, line, column, problem] = /^(.+):(\d+):(\d+): ERROR: (.*)/m.exec(message) ?? [];
+  if (file !== undefined) {
+    // tsx reports .mts, .cts and .mjs files as .ts and .js.
+    const source = ['', 'm', 'c'].map((kind) => file.replace(/(?=[jt]s$)/, kind)).find(existsSync) ?? file;
+    return new UsageError(
+      `${path} cannot be loaded: ${problem} (${near(source)}:${line}:${Number(column) + 1})`,
+      'correct the syntax',
     );
   }
   return new UsageError(
     `${path} cannot be loaded: ${reasonOf(error)}`,
-    /^ParseError/.test(message) || error instanceof SyntaxError
+    error instanceof SyntaxError
       ? 'correct the syntax'
       : 'it must run in Node; if it needs a browser, see docs/charts.md',
   );

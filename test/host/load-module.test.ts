@@ -1,8 +1,17 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { buildSync } from 'esbuild';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { loadModule } from '../../src/host/load-module.ts';
+
+const tsconfig = (compilerOptions: object, rest = {}) => JSON.stringify({ compilerOptions, ...rest });
+/** `kept` is true only under a target before ES2022, where a field without an initializer emits no code. */
+const FIELD = `class Base { constructor() { Object.assign(this, { id: 1 }); } }
+class User extends Base { id!: number; }
+export const kept = new User().id === 1;`;
 
 /** A project as people write them: imports without endings, aliases, enums, JSON and a package of its own. */
 const FILES = {
@@ -26,27 +35,112 @@ export default { own, isSame: marks === same, data };`,
   'lost.ts': 'import { x } from "./nowhere";\nexport const y = x;',
   'poor.ts': 'import { x } from "not-installed";\nexport const y = x;',
   'torn.ts': 'export const y = {',
-  'page.ts': 'export const y = 1;\nlocalStorage.clear();',
+  'page.ts': 'export const y = 1;\ndocument.clear();',
+  'waits.ts': 'import { Kind } from "@/kind";\nexport const y = await Kind.Light;',
+  'torn.mjs': 'export const y = {',
+  'lost.mts': 'import "./nowhere";',
+  'src/bundled.mjs': 'export { Kind } from "./kind";',
+  'src/lazy.mts':
+    'export const all = await Promise.all([1, 2].map(async () => (await import("./slow.mjs")).value));',
+  'src/slow.mts': 'export const value = await new Promise((resolve) => setTimeout(resolve, 5, "ready"));',
+  'old/tsconfig.json': tsconfig({ target: 'es2020', experimentalDecorators: true }, { include: ['*'] }),
+  'old/field.ts': FIELD,
+  'old/outside.mts': 'export { kept } from "../shared/field.mjs";',
+  'old/decorated.ts':
+    'export const keys = [];\nconst note = (_, key) => void keys.push(key);\nclass A { @note id!: number }',
+  'shared/field.mts': FIELD,
+  'new/tsconfig.json': tsconfig({ target: 'es2022' }),
+  'new/field.mts': FIELD,
+  'new/decorated.ts':
+    'export const kinds = [];\nconst note = (_, { kind }) => void kinds.push(kind);\nclass A { @note run() {} }',
+  'vite/tsconfig.json': tsconfig({}, { files: [], references: [{ path: './tsconfig.app.json' }] }),
+  'vite/tsconfig.app.json': tsconfig({ target: 'es2020' }),
+  'vite/field.ts': FIELD,
+  'five/tsconfig.json': '{}',
+  'five/node_modules/typescript/package.json': '{ "version": "5.9.3" }',
+  'five/field.ts': FIELD,
+  'nest/tsconfig.json': tsconfig({ experimentalDecorators: true, emitDecoratorMetadata: true }),
+  'nest/plain.ts': '/** @see this class */\nexport class A { static text = " @home"; }\nexport const y = 1;',
+  'nest/throws.ts': 'const column = () => { throw new Error("no type"); };\nclass A { @column id!: number }',
+  'nest/app.mts': 'import "./entity.mjs";',
+  'nest/entity.mts': 'const column = () => {};\nclass A { @column id!: number }',
+  'own/package.json':
+    '{ "type": "module", "imports": { "#by": { "mine": "./mine.ts", "default": "./none.js" } } }',
+  'own/app.ts': 'export { by } from "#by";',
+  'own/mine.ts': 'export const by: string = "condition";',
+  'own/agent.js': '',
+  'own/register.cjs':
+    'require.extensions[".ts"] = (module) => { module.exports = { __esModule: true, by: "require" }; };',
+  'own/hooks.js': `export const load = (url, context, next) => url.endsWith('.ts')
+    ? { format: 'module', source: 'export const by = "import"', shortCircuit: true } : next(url, context);`,
+  'load.mjs': `import { loadModule } from './loader/load-module.mjs';
+const results = {};
+for (const name of process.argv.slice(2))
+  results[name] = await loadModule(name).catch(({ name, message, hint }) => ({ name, message, hint }));
+console.log(JSON.stringify(results));`,
 };
 
 let folder = '';
-beforeAll(() => {
+let results: Record<string, unknown> = {};
+
+/** Loads modules in a new process, because this one has a TypeScript loader of its own. */
+async function loadAll(names: readonly string[], flags: readonly string[] = []): Promise<typeof results> {
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
+    cwd: folder,
+  });
+  return JSON.parse(stdout);
+}
+
+beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'modules-'));
   for (const [name, text] of Object.entries(FILES)) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
     writeFileSync(join(folder, name), text);
   }
+  buildSync({
+    entryPoints: ['src/host/load-module.ts'],
+    outfile: join(folder, 'loader/load-module.mjs'),
+    bundle: true,
+    format: 'esm',
+    packages: 'external',
+  });
+  symlinkSync(resolve('node_modules'), join(folder, 'loader/node_modules'));
+  results = await loadAll([...LOADED, ...REFUSED].map(([name]) => name));
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-it.each([
+const LOADED: [string, object][] = [
   ['src/typed.ts', { light: 'light', default: { own: 'its own copy', isSame: true, data: { n: 1 } } }],
   ['src/module.mjs', { waited: 1 }],
   ['src/common.cjs', { one: 1, default: { one: 1 } }],
   ['src/plain.js', { default: { id: 'plain' } }],
   ['src/esm.js', { kind: 'esm' }],
-])('loads %s', async (name, exported) => {
-  expect(await loadModule(join(folder, name))).toMatchObject(exported);
+  ['src/bundled.mjs', { Kind: { Light: 'light' } }],
+  ['src/lazy.mts', { all: ['ready', 'ready'] }],
+  ['nest/plain.ts', { y: 1 }],
+  ['old/field.ts', { kept: true }],
+  ['old/outside.mts', { kept: true }],
+  ['old/decorated.ts', { keys: ['id'] }],
+  ['new/field.mts', { kept: false }],
+  ['new/decorated.ts', { kinds: ['method'] }],
+  ['vite/field.ts', { kept: true }],
+  ['five/field.ts', { kept: true }],
+];
+
+it.each(LOADED)('loads %s', (name, exported) => {
+  expect(results[name]).toMatchObject(exported);
+});
+
+it.each([
+  ['--loader=./own/hooks.js', 'import'],
+  ['--require=./own/register.cjs', 'require'],
+  ['--import=./own/agent.js --conditions=mine', 'condition'],
+])('follows %s', async (flags, by) => {
+  expect(await loadAll(['own/app.ts'], flags.split(' '))).toMatchObject({ 'own/app.ts': { by } });
+});
+
+it('takes a file with top-level await for an ES module, although package.json has no type', async () => {
+  expect(await loadAll(['waits.ts'])).toEqual({ 'waits.ts': { y: 'light' } });
 });
 
 it('ignores what fails after a module was loaded, for example because there is no browser', async () => {
@@ -65,17 +159,22 @@ it('ignores what fails after a module was loaded, for example because there is n
   expect(told).toHaveBeenCalledOnce();
 });
 
-it.each([
+const REFUSED: [string, RegExp, RegExp][] = [
   ['nothing.ts', /^there is no file ".*nothing\.ts"$/, /^looked for/],
   ['src', /^".*src" is not a module$/, /^name a file that ends with .ts, /],
   ['src/data.json', /^".*data\.json" is not a module$/, /./],
   ['lost.ts', /lost\.ts imports "\.\/nowhere", which was not found$/, /^correct the import$/],
   ['poor.ts', /poor\.ts imports "not-installed", which was not found$/, /^install that package/],
-  ['torn.ts', /torn\.ts cannot be loaded: .*Unexpected token.*torn\.ts:1:18$/, /./],
-  ['page.ts', /page\.ts cannot be loaded: localStorage is not defined \(.*page\.ts:2:1\)$/, /browser/],
-])('explains why %s cannot be loaded, in one line', async (name, message, hint) => {
-  const error = await loadModule(join(folder, name)).catch((thrown: unknown) => thrown);
-  expect(error).toMatchObject({
+  ['torn.ts', /torn\.ts cannot be loaded: Expected identifier .*\(torn\.ts:1:19\)$/, /syntax/],
+  ['page.ts', /page\.ts cannot be loaded: document is not defined \(.*page\.ts:2:1\)$/, /browser/],
+  ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
+  ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import$/],
+  ['nest/throws.ts', /throws\.ts has decorators.*emitDecoratorMetadata/, /^compile the project first/],
+  ['nest/app.mts', /entity\.mts has decorators/, /^compile the project first/],
+];
+
+it.each(REFUSED)('explains why %s cannot be loaded, in one line', (name, message, hint) => {
+  expect(results[name]).toMatchObject({
     name: 'UsageError',
     message: expect.stringMatching(message),
     hint: expect.stringMatching(hint),

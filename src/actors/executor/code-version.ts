@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url';
 /** Identifies the code that an executor has loaded: a hash of each file's content, keyed by the file's absolute path. */
 export type CodeVersion = ReadonlyMap<string, string>;
 
-/** The loader imports its compiler only if its cache lacks a file, so its own files differ from start to start. */
-const LOADER = /[/\\]node_modules[/\\]jiti[/\\]/;
+/** tsx imports parts of itself only if its cache lacks a file, so its own files differ from start to start. */
+const LOADER = /[/\\]node_modules[/\\](tsx|esbuild)[/\\]/;
 const PARALLEL_READS = 32;
 
 /** Hashes all modules that this process has loaded. It uses the inspector, as Node.js has no API that lists ES modules. */

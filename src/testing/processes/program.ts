@@ -1,7 +1,6 @@
 import { accessSync, closeSync, constants, existsSync, openSync, readSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
-import { packageRoot } from '../../host/package.ts';
+import { builtModuleFile, packageRoot } from '../../host/package.ts';
 import { UsageError } from '../../util/usage.ts';
 
 /** The program to start for each node. */
@@ -34,8 +33,7 @@ export function programOf(bin: string, args: readonly string[]): Program {
   }
   if (isTypeScriptForNode(file)) {
     // Node before 22.18 cannot run TypeScript by itself.
-    const jiti = join(createRequire(import.meta.url).resolve('jiti/package.json'), '../lib/jiti-cli.mjs');
-    return { name, file: process.execPath, args: [jiti, file, ...args] };
+    return { name, file: process.execPath, args: [builtModuleFile('run-typescript'), file, ...args] };
   }
   if (isExecutable(file)) return { name, file, args };
   if (SCRIPT.test(file)) return { name, file: process.execPath, args: [file, ...args] };

@@ -1,0 +1,46 @@
+import { createRequire } from 'node:module';
+import { dirname, join, resolve } from 'node:path';
+import {
+  createFilesMatcher,
+  createPathsMatcher,
+  getTsconfig,
+  parseTsconfig,
+  type TsConfigJson,
+  type TsConfigResult,
+} from 'get-tsconfig';
+
+export type CompilerOptions = TsConfigJson.CompilerOptions;
+
+/** Returns the options with which tsc compiles a file. `baseUrl` and `paths` are absolute. */
+export function readCompilerOptions(file: string): CompilerOptions {
+  const tsconfig = findTsconfig(file);
+  if (tsconfig === null) return {};
+  const options = { ...tsconfig.config.compilerOptions };
+  const resolveAlias = createPathsMatcher(tsconfig);
+  const aliases = Object.keys(options.paths ?? {});
+  options.paths = Object.fromEntries(aliases.map((alias) => [alias, resolveAlias?.(alias) ?? []]));
+  if (options.baseUrl !== undefined) options.baseUrl = resolve(dirname(tsconfig.path), options.baseUrl);
+  options.target ??= findDefaultTarget(file);
+  return options;
+}
+
+/** Returns the nearest tsconfig.json, or the one among its `references` that includes the file, as in Vite's templates. */
+function findTsconfig(file: string): TsConfigResult | null {
+  const nearest = getTsconfig(dirname(file));
+  if (nearest === null || createFilesMatcher(nearest)(file)) return nearest;
+  const referenced = (nearest.config.references ?? [])
+    .map(({ path }) => resolve(dirname(nearest.path), path))
+    .map((path) => (path.endsWith('.json') ? path : join(path, 'tsconfig.json')))
+    .map((path) => ({ path, config: parseTsconfig(path) }));
+  return referenced.find((tsconfig) => createFilesMatcher(tsconfig)(file)) ?? nearest;
+}
+
+/** The target decides how class fields are initialized, and TypeScript 6 has changed its default. */
+function findDefaultTarget(file: string): 'es5' | 'esnext' {
+  try {
+    const { version } = createRequire(file)('typescript/package.json');
+    return Number.parseInt(version, 10) < 6 ? 'es5' : 'esnext';
+  } catch {
+    return 'esnext';
+  }
+}
