@@ -4,6 +4,13 @@ import type { Answer } from './actor-service.ts';
 /** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records. */
 export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
 
+export type BackupHeader = {
+  /** The cluster format at the time of the snapshot. */
+  readonly version: number;
+  readonly cluster: string;
+  readonly index: number;
+};
+
 /** The backup and restore API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it. */
 export type BackupStore = {
   /**
@@ -11,8 +18,6 @@ export type BackupStore = {
    * completes.
    * @throws HttpError if the store is unavailable
    */
-  backup(
-    send: (header: { readonly cluster: string; readonly index: number }, pages: BackupPages) => Promise<void>,
-  ): Promise<void>;
+  backup(send: (header: BackupHeader, pages: BackupPages) => Promise<void>): Promise<void>;
   restore(op: RestoreOperation, bytes: number): Promise<Answer>;
 };

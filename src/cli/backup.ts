@@ -124,6 +124,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
       await send(address, {
         id,
         action: 'load',
+        version: content.version,
         part: parts,
         records: records
           .map((one) => JSON.parse(one))

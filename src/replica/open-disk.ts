@@ -2,6 +2,7 @@ import { hasHandler, type Workload } from '../../machines/workloads.ts';
 import { NamedTimers, pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
+import { ClusterFormat } from '../protocol/format.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
@@ -26,6 +27,8 @@ export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 
 export type NodeStorage = {
   /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
   readonly identity: Superblock['identity'] | null;
+  /** The format of the data. Raise it only after `open`; the directory then records it. */
+  readonly format: ClusterFormat;
   readonly open: NodeOptions['open'];
   /** Null for storage in memory. */
   readonly space: DirectorySpace | null;
@@ -40,6 +43,7 @@ type Accept = (superblock: Superblock) => void | Promise<void>;
 export function volatileStorage(): NodeStorage {
   return {
     identity: null,
+    format: new ClusterFormat(),
     space: null,
     open(_node, _cluster, opened) {
       const restored = { incarnation: wallMs(), raft: null, store: null };
@@ -75,6 +79,8 @@ export async function directoryStorage(
   }
   for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
   let disk: DurableDisk<Uint8Array> | null = null;
+  const format = new ClusterFormat(found.superblock?.format);
+  format.raises.subscribe((raised) => disk?.raiseFormat(raised));
   let isClosed = false;
   const timers = new NamedTimers();
   async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
@@ -95,6 +101,7 @@ export async function directoryStorage(
   }
   return {
     identity: found.superblock?.identity ?? null,
+    format,
     space: { measure, fillBallast, shrink, dropGarbage },
     open(node, cluster, opened) {
       try {

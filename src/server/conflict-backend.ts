@@ -3,12 +3,13 @@ import * as v from 'valibot';
 import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { malformed, notSupported, operationFailed, unavailable } from '../actors/model/errors.ts';
+import type { ClusterFormat } from '../protocol/format.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { parseJsonBody } from './http/headers.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
-import { addDiskMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
+import { addDiskMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import type { UserCode } from './running-node.ts';
 
@@ -43,7 +44,11 @@ const REFUSED_ROUTES = {
 const refusing = (text: string) => () => Promise.reject(notSupported(text));
 
 /** Adapts a node of the conflict store to the HTTP server. */
-export function conflictBackend(node: ConflictNode, { types, executor }: UserCode): OpenBackend {
+export function conflictBackend(
+  node: ConflictNode,
+  format: ClusterFormat,
+  { types, executor }: UserCode,
+): OpenBackend {
   const refuse = refusing(NO_ACTORS);
   const actors: ActorService = {
     types,
@@ -79,6 +84,7 @@ export function conflictBackend(node: ConflictNode, { types, executor }: UserCod
       );
       addDiskMetrics(registry, () => node.disk?.use);
       latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
+      addFormatMetrics(registry, format);
       addPeerMetrics(registry, () => node.peers());
     },
     closeStreams() {},

@@ -24,8 +24,8 @@ import { addResource, type OpenBackend, type RouteContext } from './http/route-c
 import type { ServeOptions } from './options.ts';
 import { addActorRoutes } from './routes/actor-routes.ts';
 import { addBackupRoutes } from './routes/backup-routes.ts';
-import { addActorMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
-import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
+import { addActorMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
+import { logFormatRaises, logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
 
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;
@@ -152,9 +152,11 @@ async function connectWorker(
   log: Logger,
 ): Promise<string> {
   const { cluster, secret } = await database.prepare();
+  logFormatRaises(log, database.format);
   router.transport = await openTransport(options, secret, {
     id: process,
     cluster,
+    format: database.format,
     isMember: (name) => router.isMember(name),
     onMessages: (lines, from) => router.receive(lines, from),
     onWarning: log.warn,
@@ -273,13 +275,14 @@ function createBackend(parts: Parts): OpenBackend {
       addRoutes(routes) {
         addActorRoutes(routes);
         addWorkerRoutes(routes, parts);
-        addBackupRoutes(routes, backupStore(database, worker));
+        addBackupRoutes(routes, backupStore(database, worker), database.format);
       },
       addMetrics(registry) {
         const { gauge, counter, latencies } = createMetricHelpers(registry);
         const counts = async (type: string) =>
           worker.hasLease ? (await reads.counts(type, {}, null)).groups : null;
         addActorMetrics(registry, { ...parts, counts, backlog: () => worker.owner?.backlog ?? null });
+        addFormatMetrics(registry, database.format);
         addPeerMetrics(registry, () => router.transport?.peers() ?? []);
         gauge('healthy', '0 if the node has failed', () => (worker.failure === null ? 1 : 0));
         gauge('open_requests', 'Requests of clients that have no answer yet', () => router.openRequests);

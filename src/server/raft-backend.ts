@@ -3,6 +3,7 @@ import type { BackupStore } from '../actors/backup-store.ts';
 import { changesGone, unavailable } from '../actors/model/errors.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
+import { ClusterFormat } from '../protocol/format.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { ChangeStreams } from './http/change-streams.ts';
@@ -14,14 +15,14 @@ import { addActorRoutes } from './routes/actor-routes.ts';
 import { addBackupRoutes } from './routes/backup-routes.ts';
 import { addKeyRoutes } from './routes/key-routes.ts';
 import { addLeaseRoutes } from './routes/lease-routes.ts';
-import { addRaftMetrics } from './routes/metrics.ts';
+import { addFormatMetrics, addRaftMetrics } from './routes/metrics.ts';
 import { addOperatorRoutes } from './routes/operator-routes.ts';
 import { awaitReadable, awaitStreamStart, CATCH_UP_MS } from './routes/raft-requests.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import { addTransactionRoute } from './routes/transaction-routes.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */
-export function raftBackend(node: ServedNode): OpenBackend {
+export function raftBackend(node: ServedNode, format = new ClusterFormat()): OpenBackend {
   return (options) => {
     const streams = new KeyStreams(node, options);
     const actorStreams = new ChangeStreams(node, options);
@@ -33,14 +34,16 @@ export function raftBackend(node: ServedNode): OpenBackend {
         addTransactionRoute(routes, node);
         addLeaseRoutes(routes, node);
         addOperatorRoutes(routes, node);
-        addBackupRoutes(routes, createBackupStore(node));
+        addBackupRoutes(routes, createBackupStore(node, format), format);
         addTraceRoute(routes, node, () => {
           const { voters, learners } = node.status().membership;
           return [...voters, ...learners];
         });
       },
-      addMetrics: (registry) =>
-        addRaftMetrics(registry, node, () => node.keys.watches.size + actorStreams.size),
+      addMetrics(registry) {
+        addRaftMetrics(registry, node, () => node.keys.watches.size + actorStreams.size);
+        addFormatMetrics(registry, format);
+      },
       forwards: () => node.status().role !== 'leader',
       closeStreams() {
         streams.close();
@@ -50,14 +53,13 @@ export function raftBackend(node: ServedNode): OpenBackend {
   };
 }
 
-function createBackupStore(node: ServedNode): BackupStore {
+function createBackupStore(node: ServedNode, format: ClusterFormat): BackupStore {
   return {
     async backup(send) {
       await awaitReadable(node, null);
       const { index, items } = node.snapshot();
-      await send({ cluster: node.invitation().cluster, index }, backupPages(items)).finally(() =>
-        items.close(),
-      );
+      const header = { version: format.current, cluster: node.invitation().cluster, index };
+      await send(header, backupPages(items)).finally(() => items.close());
     },
     async restore(op, bytes) {
       const answer = await node.request(op, bytes);

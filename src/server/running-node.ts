@@ -3,6 +3,7 @@ import type { Executor } from '../actors/executor/executor.ts';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
 import { splitName } from '../actors/model/record.ts';
 import type { Logger } from '../host/log.ts';
+import type { ClusterFormat } from '../protocol/format.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
@@ -74,4 +75,10 @@ export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
   const [type, id] = actor === undefined ? [] : splitName(actor);
   const fields = type === undefined ? {} : { type, id: id as string };
   (INFORMATIVE.has(kind) ? log.info : log.warn)(text, fields);
+}
+
+export function logFormatRaises(log: Logger, { raises }: ClusterFormat): void {
+  raises.subscribe((format) =>
+    log.info(`the cluster now writes format ${format}, which all members support`),
+  );
 }

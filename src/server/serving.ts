@@ -4,6 +4,7 @@ import { filter, merge, take } from 'rxjs';
 import { afterThisTurn, pause, sleep } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
+import type { ClusterFormat } from '../protocol/format.ts';
 import { hashMembers } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
@@ -22,7 +23,7 @@ import { conflictBackend } from './conflict-backend.ts';
 import type { EtcdServer } from './etcd/index.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
-import { logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
+import { logFormatRaises, logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';
@@ -103,6 +104,8 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       cluster: clusterName,
       onMessages: (lines, from) => node?.receive(lines, from),
       isMember: (name) => node?.needs(name) ?? isNew,
+      format: storage.format,
+      listMembers: () => node?.listLedMembers() ?? null,
       onWarning: log.warn,
       onInfo: log.info,
     },
@@ -142,7 +145,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await stop();
     return null;
   }
-  const httpServer = await openRaftPorts(options, running, code, log).catch(async (error) => {
+  const httpServer = await openRaftPorts(options, running, storage.format, code, log).catch(async (error) => {
     await stop();
     throw error;
   });
@@ -165,9 +168,15 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
 }
 
 /** Opens the HTTP port, and the etcd port if the options name one. `close` closes both. */
-async function openRaftPorts(options: ServeOptions, node: NetworkNode, code: UserCode, log: Logger) {
+async function openRaftPorts(
+  options: ServeOptions,
+  node: NetworkNode,
+  format: ClusterFormat,
+  code: UserCode,
+  log: Logger,
+) {
   const etcd = await openEtcdPort(options, node, log);
-  const http = await openInterface(options, raftBackend(node), code, log).catch(async (error) => {
+  const http = await openInterface(options, raftBackend(node, format), code, log).catch(async (error) => {
     await etcd?.close();
     throw error;
   });
@@ -285,6 +294,8 @@ async function serveConflictStore(
     cluster: clusterName,
     onMessages: (lines, from) => node?.receive(lines, from),
     isMember: (name) => node?.nodes.includes(name) ?? true,
+    format: storage.format,
+    listMembers: () => (node?.obstacle === null ? node.nodes : null),
     onWarning: log.warn,
     onInfo: log.info,
   }).catch(closeStorage);
@@ -309,12 +320,15 @@ async function serveConflictStore(
     await stop();
     return null;
   }
-  const httpServer = await openInterface(options, conflictBackend(running, code), code, log).catch(
-    async (error) => {
-      await stop();
-      throw error;
-    },
-  );
+  const httpServer = await openInterface(
+    options,
+    conflictBackend(running, storage.format, code),
+    code,
+    log,
+  ).catch(async (error) => {
+    await stop();
+    throw error;
+  });
   return {
     ...httpServer,
     id,
@@ -420,7 +434,7 @@ function isMember(node: NetworkNode): boolean {
 async function openTransport(
   { dataDir, listen, isAnyPort, members, tls, secrets, formatOption }: ServeOptions,
   peers: Addresses,
-  options: TransportOptions & Pick<TcpOptions, 'onAddresses'>,
+  options: TransportOptions & Pick<TcpOptions, 'onAddresses' | 'format' | 'listMembers'>,
 ): Promise<PeerTransport> {
   const file = join(dataDir, FILE);
   const onAddresses = (addresses: Addresses) => {
@@ -474,6 +488,7 @@ function open(
   voters: readonly string[],
   log: Logger,
 ): Promise<OpenedDisk | null> {
+  logFormatRaises(log, storage.format);
   return new Promise((resolve) => {
     storage.open(id, voters, (result) => {
       if ('disk' in result) return resolve(result);

@@ -7,7 +7,7 @@ import type { Engine, Key, Put } from './engine.ts';
 import { allOf, logKey, logRange, STORE, stateTable, wholeGeneration } from './keys.ts';
 import type { Codec } from './records.ts';
 import type { Found } from './recovery.ts';
-import { EMPTY, FORMAT, type Superblock, superblockPuts } from './superblock.ts';
+import { EMPTY, type Superblock, superblockPuts } from './superblock.ts';
 import { Table } from './table.ts';
 
 type Write<T extends DiskWrite['type']> = Extract<DiskWrite, { type: T }>;
@@ -73,8 +73,12 @@ export class Contents<V> {
 
   beginIncarnation(incarnation: number, { nextGeneration, damagedCopies, aborted }: Found): void {
     this.#damagedCopies = damagedCopies;
-    this.#head = { ...this.#head, format: FORMAT, incarnation, nextGeneration };
+    this.#head = { ...this.#head, incarnation, nextGeneration };
     if (aborted !== null) this.#head = { ...this.#head, state: { ...this.#head.state, aborted } };
+  }
+
+  raiseFormat(format: number): void {
+    this.#head = { ...this.#head, format };
   }
 
   /** Notes that the state has no records of aborted batches any more. */

@@ -88,6 +88,15 @@ export class DurableDisk<V> implements Disk {
     this.#timers = timers;
   }
 
+  /** Records a newer cluster format. It becomes durable no later than any write that follows. */
+  raiseFormat(format: number): void {
+    if (this.#failure !== null) return;
+    this.#contents.raiseFormat(format);
+    this.#gather();
+    // The node learns of a failure from its own next sync.
+    this.sync(() => {});
+  }
+
   write(write: DiskWrite): void {
     if (this.#failure !== null) return;
     this.#expectsSync ||= write.type !== 'persist' || write.hardState !== null || write.log !== null;

@@ -51,6 +51,8 @@ const SEARCHED_ITEMS = 20_000;
  * @throws StorageError when a record is damaged or missing, or the format is unknown
  */
 export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = SEARCHED_ITEMS): Found {
+  // A newer format may have other kinds of records, which are no damage.
+  checkFormat(engine, codec);
   for (const { from, to } of OUTSIDE) {
     for (const key of engine.keys(from, to)) throw damaged(`${describeKey(key)} is of no known kind`);
   }

@@ -1,15 +1,10 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
+import { describeWriter, isSupported, OLDEST_FORMAT } from '../protocol/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Slot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged, StorageError } from './storage-error.ts';
-
-/**
- * The version of the storage format. A node refuses a directory of any other version, and does not change it.
- * `test/storage/formats/` has a directory of this version.
- */
-export const FORMAT = 9;
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };
@@ -38,6 +33,7 @@ export function isValid(batch: number, { batch: last, aborted }: Validity): bool
  * previous superblock, and damage to one copy leaves the other.
  */
 export type Superblock = {
+  /** The cluster format. No record of the directory has a newer one. */
   readonly format: number;
   /** The number of the batch that this superblock ends. Records of later batches were never acknowledged. */
   readonly batch: number;
@@ -81,7 +77,7 @@ export const EMPTY: Tally = { count: 0, sum: 0 };
 /** The superblock of an empty directory. */
 export function emptySuperblock(identity: Identity): Superblock {
   return {
-    format: FORMAT,
+    format: OLDEST_FORMAT,
     batch: 0,
     identity,
     incarnation: 0,
@@ -170,8 +166,9 @@ export function readSuperblocks<V>(
     COPIES.map((copy) => readCopy(engine, codec, slot, copy)),
   );
   const intact = copies.flatMap((copy) => (copy.is === 'intact' ? [copy.superblock] : []));
-  const foreign = intact.find(({ format }) => format !== FORMAT);
-  if (foreign !== undefined) throw unknownFormat(foreign.format);
+  // After the format has risen, the other slot keeps the previous one until the next batch.
+  const format = Math.max(...intact.map((one) => one.format));
+  if (intact.length > 0 && !isSupported(format)) throw unknownFormat(format);
   const newest = intact.reduce<Superblock | null>(
     (best, one) => (best === null || one.batch > best.batch ? one : best),
     null,
@@ -199,11 +196,10 @@ export function readSuperblocks<V>(
 }
 
 function unknownFormat(format: number): StorageError {
-  const which = format > FORMAT ? 'a newer version of actorum' : 'an earlier version of actorum';
   return new StorageError(
     'format',
-    `the directory was written by ${which} (format ${format}; this version reads format ${FORMAT})`,
-    'it is unchanged. Start that version; or, if the other nodes of its cluster run, empty the directory and start the node again (docs/durability.md#formats)',
+    `the directory was written by ${describeWriter(format)}`,
+    'it is unchanged. Start that version (docs/upgrades.md)',
   );
 }
 

@@ -2,10 +2,10 @@ import type { Json } from '../../machines/json.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { Line } from '../host/lines.ts';
 import { decode, encodeForPipe } from '../protocol/codec.ts';
+import { FORMAT } from '../protocol/format.ts';
 import type { Protocol } from '../protocol/messages.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit } from '../runtime/chart-actor.ts';
-import { FORMAT } from '../storage/superblock.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 

@@ -1,12 +1,14 @@
 import * as v from 'valibot';
 import type { DatedAddresses } from './address-book.ts';
 
-/** The version of the protocol between nodes. Nodes of different versions refuse each other. */
-const VERSION = 1;
-
 const ADDRESSES = v.record(v.string(), v.object({ address: v.string(), since: v.number() }));
+const FORMAT_NUMBER = v.pipe(v.number(), v.integer());
+/** All releases must read each other's handshake, so it may only gain optional fields. */
 const HANDSHAKE = v.object({
-  version: v.literal(VERSION),
+  /** The format that the node writes. */
+  format: FORMAT_NUMBER,
+  /** The newest format that it supports. */
+  newestFormat: FORMAT_NUMBER,
   cluster: v.string(),
   from: v.string(),
   /** The node that should be at the other end. */
@@ -22,17 +24,8 @@ const HANDSHAKE = v.object({
 export type Handshake = v.InferOutput<typeof HANDSHAKE>;
 export type Lane = Handshake['lane'];
 
-export function handshake(fields: Omit<Handshake, 'version'>): Handshake {
-  return { version: VERSION, ...fields };
-}
-
-/** @returns the reason, as a text, if the value is not a handshake of this version */
+/** @returns the reason, as a text, if the value is not a handshake */
 export function readHandshake(value: unknown): Handshake | string {
-  const version = v.safeParse(v.object({ version: v.number() }), value);
-  if (version.success && version.output.version !== VERSION) {
-    const versions = `${version.output.version} and ${VERSION}`;
-    return `the nodes speak versions ${versions} of their protocol: run the same version of actorum on all of them`;
-  }
   const result = v.safeParse(HANDSHAKE, value);
   return result.success ? result.output : 'its handshake is malformed';
 }

@@ -1,5 +1,6 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
+import type { ClusterFormat } from '../protocol/format.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import type { Lane } from './handshake.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
@@ -12,6 +13,7 @@ export const REFUSED = 'it refused: ';
 export type LinkHost = {
   readonly timers: NamedTimers;
   readonly tls: Credentials;
+  readonly format: ClusterFormat;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
   isMember(node: string): boolean;
@@ -179,6 +181,8 @@ export class Link {
   #opened(connection: Connection): void {
     this.#state = 'open';
     this.#failures = 0;
+    // The format may have risen since the handshake was sent.
+    connection.say('format', this.#host.format.current);
     for (const message of this.#queue) connection.send(message);
     this.#queue = [];
     this.#queueLength = 0;

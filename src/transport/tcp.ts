@@ -1,9 +1,12 @@
 import type { Socket } from 'node:net';
 import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
+import { ClusterFormat } from '../protocol/format.ts';
+import { isCount } from '../protocol/values.ts';
 import { AddressBook } from './address-book.ts';
 import { Connection, TICK_MS } from './connection.ts';
-import { type Handshake, handshake, type Lane, readAddresses, readHandshake } from './handshake.ts';
+import { FormatAgreement } from './format-agreement.ts';
+import { type Handshake, type Lane, readAddresses, readHandshake } from './handshake.ts';
 import { Link, REFUSED } from './link.ts';
 import {
   type Addresses,
@@ -33,12 +36,22 @@ export type TcpOptions = TransportOptions & {
   readonly onAddresses?: (addresses: Addresses) => void;
   /** Whether nodes tell each other the addresses of third ones; true by default. */
   readonly gossips?: boolean;
+  /** The format of the node's messages. The transport raises it when a peer has a newer one. Default: the oldest. */
+  readonly format?: ClusterFormat;
+  /**
+   * The members of the cluster; null while this node's list may be out of date. The transport raises the format when
+   * all of them support a newer one.
+   */
+  readonly listMembers?: () => readonly string[] | null;
 };
 
 export type TcpTransport = PeerTransport & {
   /** Connects to these nodes, and forgets all others that have no connection to this one. For names that are used once. */
   keep(addresses: Addresses): void;
 };
+
+/** The names of this node, of its cluster, and of its present start. */
+type Identity = { readonly id: string; readonly cluster: string; readonly start: string };
 
 /** Another node: the connections to it, and those from it. */
 type Peer = {
@@ -66,10 +79,10 @@ const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
 export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
-  const { id, cluster, tls, onMessages } = options;
+  const { id, cluster, tls, onMessages, format = new ClusterFormat() } = options;
   const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true, gossips = true } = options;
   const warn = rarely(options.onWarning);
-  const start = randomId();
+  const identity = { id, cluster, start: randomId() };
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
   /** Connections that have sent no handshake yet, with their age in ticks. */
@@ -81,6 +94,16 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const listener = await listen(place, tls, accept, refuse);
   const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
+  const agreement = new FormatAgreement({
+    id,
+    format,
+    listHandshakes: () =>
+      [...peers].flatMap(([name, { incoming }]) => (isMember(name) ? [...incoming.values()] : [])),
+  });
+  const announcements = format.raises.subscribe((raised) => {
+    for (const { main, large } of peers.values())
+      for (const link of [main, large]) link.say('format', raised);
+  });
 
   function peerOf(name: string): Peer {
     const known = peers.get(name);
@@ -104,6 +127,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     return new Link(name, lane, {
       timers,
       tls,
+      format,
       isMember,
       addressOf: (node) => book.of(node),
       sendHandshake: (connection, to) => connection.say('greeting', handshakeTo(to, lane)),
@@ -112,7 +136,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         if (typeof answer === 'string') return answer;
         if (answer.from !== from) return `${answer.from} answers there: correct the address of ${from}`;
         take(reachable(answer, null).addresses);
-        return null;
+        return agreement.meet(answer);
       },
       onWord: (word, value) => hear(word, value, name),
       onDropped: (count) => {
@@ -128,7 +152,16 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   }
 
   function handshakeTo(to: string, lane: Lane): Handshake {
-    return handshake({ cluster, from: id, to, start, lane, addresses: gossips ? book.dated : book.own });
+    return {
+      format: format.current,
+      newestFormat: format.supported.newest,
+      cluster,
+      from: id,
+      to,
+      start: identity.start,
+      lane,
+      addresses: gossips ? book.dated : book.own,
+    };
   }
 
   function reached(name: string, peer: Peer): void {
@@ -166,11 +199,19 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         onMessages(lines, sender);
       },
       onWord(word, value) {
+        if (sender !== null && word === 'format') {
+          const fault = isCount(value) ? agreement.adopt(sender, value) : 'its format is no number';
+          return fault === null ? undefined : reject(fault);
+        }
         if (sender !== null) return hear(word, value, sender);
         const read = word === 'greeting' ? readHandshake(value) : NO_HANDSHAKE;
         const found = typeof read === 'string' ? read : reachable(read, host);
-        const fault = typeof found === 'string' ? found : refusalOf(found);
+        const fault = typeof found === 'string' ? found : refusalOf(found, identity, peers.get(found.from));
         if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
+        // A node without data must learn that its cluster exists, even if it cannot read the cluster's format.
+        peerOf(found.from).heardMs = monotonicMs();
+        const mismatch = agreement.meet(found);
+        if (mismatch !== null) return reject(mismatch);
         sender = found.from;
         unidentified.delete(connection);
         admit(connection, found);
@@ -191,30 +232,9 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     }
   }
 
-  /** Why this node does not talk to another one; null if it does. */
-  function refusalOf({ cluster: theirs, from, to, start: theirStart, addresses }: Handshake): string | null {
-    const there = addresses[from]?.address;
-    if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
-    if (from === id) {
-      return theirStart === start
-        ? `the address of ${to} leads ${id} to itself: correct it`
-        : `another node at ${there} is also called ${id}: stop one of them, or give it another --id`;
-    }
-    if (to !== id) return `this is ${id}, and not ${to}: correct the address of ${to}`;
-    const others = [...peerOf(from).incoming].filter(([, other]) => other.start !== theirStart);
-    for (const [connection, other] of others) {
-      const place = other.addresses[from]?.address;
-      // Only one process can listen at an address, so the earlier one is gone.
-      if (place === there || !connection.isLively) connection.drop('its node has started again');
-      else return `${from} runs at ${place} and at ${there}: stop one of them, or give it another --id`;
-    }
-    return null;
-  }
-
   function admit(connection: Connection, found: Handshake): void {
     const peer = peerOf(found.from);
     peer.incoming.set(connection, found);
-    peer.heardMs = monotonicMs();
     connection.say('greeting', handshakeTo(found.from, found.lane));
     connection.expectMessages();
     take(found.addresses);
@@ -254,6 +274,8 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       if (age > HANDSHAKE_TICKS) connection.drop('it sent no handshake');
       unidentified.set(connection, age + 1);
     }
+    const members = format.current < format.supported.newest ? options.listMembers?.() : null;
+    if (members) agreement.decide(members);
     timers.set('tick', TICK_MS, tick);
   }
 
@@ -275,12 +297,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       else peer.dropped += 1;
     },
     get isTransferring() {
-      return [...peers.values()].some(
-        ({ main, large, incoming }) =>
-          main.isTransferring ||
-          large.isTransferring ||
-          [...incoming.keys()].some((connection) => connection.isTransferring),
-      );
+      return [...peers.values()].some(isTransferring);
     },
     peers: () => [...peers].map(([name, peer]) => stateOf(name, book.of(name), peer)),
     learn,
@@ -296,6 +313,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       }
     },
     async close() {
+      announcements.unsubscribe();
       timers.clearAll();
       const links = [...peers.values()].flatMap(({ main, large }) => [main, large]);
       for (const link of links) link.close();
@@ -309,6 +327,34 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       timers.clearAll();
     },
   };
+}
+
+/** Why this node does not talk to another one; null if it does. */
+function refusalOf(
+  { cluster: theirs, from, to, start: theirStart, addresses }: Handshake,
+  { id, cluster, start }: Identity,
+  peer: Peer | undefined,
+): string | null {
+  const there = addresses[from]?.address;
+  if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
+  if (from === id) {
+    return theirStart === start
+      ? `the address of ${to} leads ${id} to itself: correct it`
+      : `another node at ${there} is also called ${id}: stop one of them, or give it another --id`;
+  }
+  if (to !== id) return `this is ${id}, and not ${to}: correct the address of ${to}`;
+  const others = [...(peer?.incoming ?? [])].filter(([, other]) => other.start !== theirStart);
+  for (const [connection, other] of others) {
+    const place = other.addresses[from]?.address;
+    // Only one process can listen at an address, so the earlier one is gone.
+    if (place === there || !connection.isLively) connection.drop('its node has started again');
+    else return `${from} runs at ${place} and at ${there}: stop one of them, or give it another --id`;
+  }
+  return null;
+}
+
+function isTransferring({ main, large, incoming }: Peer): boolean {
+  return [main, large, ...incoming.keys()].some((one) => one.isTransferring);
 }
 
 function stateOf(

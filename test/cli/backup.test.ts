@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
+import { FORMAT } from '../../src/protocol/format.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
 
@@ -178,7 +179,8 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
   await expect(restoreCommand([target.url, damaged])).rejects.toMatchObject({ name: 'UsageError' });
   let malformed = '';
   const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
-  for await (const piece of formatBackup({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
+  for await (const piece of formatBackup({ version: FORMAT, cluster: 'c', index: 9, time: 0 }, [records]))
+    malformed += piece;
   const older =
     '{"format":"actorum-backup","version":1,"index":9}\n{"key":"a","value":1,"index":1}\n{"keys":1}\n';
   for (const [text, problem] of [
@@ -189,7 +191,7 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
     [whole + whole, 'is damaged'],
     ['{}\n', 'no backup'],
     ['', 'is empty'],
-    [older, 'has version 1, and this program reads 3; restore it with the version of actorum that wrote it'],
+    [older, 'was written by an earlier version of actorum'],
     [malformed, 'nothing is restored'],
   ] as const) {
     errors = '';

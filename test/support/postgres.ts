@@ -141,6 +141,13 @@ export class PostgresServer {
       run('pg_restore', `--dbname=${target.url}`, '--single-transaction', option, file);
   }
 
+  /** Runs `pg_dump`. @returns statements that all supported versions of PostgreSQL run without `psql` */
+  async dumpAsSql(schema: string): Promise<string> {
+    const options = [`--schema=${schema}`, '--no-owner', '--column-inserts', '--rows-per-insert=1000'];
+    const { stdout } = await run('pg_dump', `--dbname=${this.url}`, ...options);
+    return stdout.replace(/^(?:\\(?:un)?restrict|SET transaction_timeout) .*\n/gm, '');
+  }
+
   get url(): string {
     return this.urlOf('app');
   }
@@ -257,8 +264,9 @@ async function empty(server: PostgresServer, schema: string): Promise<boolean> {
       lock table ${tables.join()} in exclusive mode nowait;
       ${emptied.map((table) => `delete from ${table};`).join('')}
       insert into partitions select generate_series(0, 255);
-      with old as (delete from store returning version)
-        insert into store (version, cluster, secret) select version, gen_random_uuid(), gen_random_uuid() from old`);
+      with old as (delete from store returning version, migrations)
+        insert into store (version, migrations, cluster, secret)
+        select version, migrations, gen_random_uuid(), gen_random_uuid() from old`);
     return true;
   } catch (error) {
     if ((error as pg.DatabaseError).code === LOCK_NOT_AVAILABLE) return false;

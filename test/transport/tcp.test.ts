@@ -1,6 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { FORMAT } from '../../src/protocol/format.ts';
 import { QUEUE_LIMIT_BYTES } from '../../src/transport/peer-transport.ts';
 import { type Authority, createAuthority } from '../support/certificates.ts';
 import { isInstalled } from '../support/programs.ts';
@@ -69,7 +70,8 @@ describe('connections', () => {
   it('a node that does not read delays no other, and takes a limited amount of memory', async () => {
     const n2 = await open('n2');
     const handshake = {
-      version: 1,
+      format: FORMAT,
+      newestFormat: FORMAT,
       cluster: 'test',
       from: 'n3',
       to: 'n1',
@@ -195,14 +197,6 @@ describe('strangers', () => {
     expect(await say(n1, text)).toBe('');
     await eventually(() => expect(n1.warnings).toEqual([`closed a connection from 127.0.0.1: ${reason}`]));
     expect(n1.messages).toEqual([]);
-  });
-
-  it('a node with another version of the protocol learns what to do', async () => {
-    const n1 = await open('n1');
-    const answer = await say(n1, 'greeting {"version":2}\n');
-    expect(answer).toBe(
-      'refused "the nodes speak versions 2 and 1 of their protocol: run the same version of actorum on all of them"\n',
-    );
   });
 
   it('a connection that says nothing is closed', async () => {

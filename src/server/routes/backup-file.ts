@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { parseJson } from '../../../machines/json.ts';
-import type { BackupPages } from '../../actors/backup-store.ts';
+import type { BackupHeader, BackupPages } from '../../actors/backup-store.ts';
+import { describeWriter, isSupported } from '../../protocol/format.ts';
 import { isFields } from '../../protocol/values.ts';
 
 /**
@@ -8,14 +9,14 @@ import { isFields } from '../../protocol/values.ts';
  * and each following line is a `BackupRecord`. The last line holds the SHA-256 of all preceding bytes.
  */
 
-const FORMAT = { format: 'actorum-backup', version: 3 } as const;
+const FILE_TYPE = 'actorum-backup';
 
 /**
  * Yields the contents of a backup file in chunks.
  * @param pages batches of records, each record already encoded as JSON
  */
 export async function* formatBackup(
-  header: { readonly cluster: string; readonly index: number; readonly time: number },
+  header: BackupHeader & { readonly time: number },
   pages: BackupPages,
 ): AsyncGenerator<string, void> {
   const sum = createHash('sha256');
@@ -24,13 +25,14 @@ export async function* formatBackup(
     sum.update(text);
     return text;
   };
-  yield piece([JSON.stringify({ ...FORMAT, ...header })]);
+  yield piece([JSON.stringify({ format: FILE_TYPE, ...header })]);
   for await (const page of pages) yield piece(page);
   yield `${JSON.stringify({ sha256: sum.digest('hex') })}\n`;
 }
 
-/** The summary of a backup: the index at which it was taken, its size, its record counts and its checksum. */
+/** The summary of a backup: its format, the index at which it was taken, its size, record counts and checksum. */
 export type BackupContent = {
+  version: number;
   index: number;
   bytes: number;
   keys: number;
@@ -46,6 +48,7 @@ const COUNTED = { key: 'keys', actor: 'actors', history: 'steps', message: 'mess
 export class BackupReader {
   /** The summary of the bytes read so far. */
   readonly content: BackupContent = {
+    version: 0,
     index: 0,
     bytes: 0,
     keys: 0,
@@ -113,11 +116,11 @@ export class BackupReader {
 
   #header(text: string): void {
     const header = parseJson(text);
-    if (!isFields(header) || header.format !== FORMAT.format) throw new Error('this is no backup of actorum');
-    if (header.version !== FORMAT.version)
-      throw new Error(
-        `the backup has version ${header.version}, and this program reads ${FORMAT.version}; restore it with the version of actorum that wrote it`,
-      );
+    if (!isFields(header) || header.format !== FILE_TYPE) throw new Error('this is no backup of actorum');
+    const version = Number(header.version);
+    if (!isSupported(version))
+      throw new Error(`the backup was written by ${describeWriter(version)}; use that version`);
+    this.content.version = version;
     this.content.index = Number(header.index);
   }
 }

@@ -5,6 +5,7 @@ import type { RestoreOperation } from '../../../machines/operations.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
 import { wallMs, yieldToEventLoop } from '../../host/clock.ts';
+import { type ClusterFormat, describeWriter, isSupported } from '../../protocol/format.ts';
 import { isRestoreOperation } from '../../protocol/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../../protocol/values.ts';
 import { chooseUnusedIndex } from '../../replica/raft/backup.ts';
@@ -27,7 +28,7 @@ const IDLE_MS = 60_000;
  */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
 
-export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
+export function addBackupRoutes(routes: RouteContext, store: BackupStore, format: ClusterFormat): void {
   const { authorize } = routes;
   const open = { admin: 0, other: 0 };
   const classifyClient = (request: FastifyRequest) => {
@@ -82,7 +83,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
     {
       POST: async ({ body }) => {
         const text = typeof body === 'string' ? body : '';
-        const { outcome, index } = await store.restore(parseRestore(text), text.length);
+        const { outcome, index } = await store.restore(parseRestore(text, format), text.length);
         if (outcome.type === 'error') throw failure(outcome);
         return { index };
       },
@@ -92,12 +93,24 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
   );
 }
 
-function parseRestore(text: string): RestoreOperation {
+function parseRestore(text: string, format: ClusterFormat): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
-  const { id, action, part, records, parts, index } = isFields(body) ? body : {};
+  const { id, action, part, records, parts, index, version = format.current } = isFields(body) ? body : {};
+  checkVersion(Number(version), format);
   const floor = isCount(index) ? chooseUnusedIndex(index, wallMs()) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;
   throw malformed('the body is no valid part of a backup; use "actorum restore"');
+}
+
+/** The records of a backup are stored as they are, so each member must be able to read them. */
+function checkVersion(version: number, { supported, current }: ClusterFormat): void {
+  if (!isSupported(version, supported))
+    throw malformed(`the backup was written by ${describeWriter(version)}; run that version on the nodes`);
+  // The client retries, because a new cluster raises its format within a second.
+  if (version > current)
+    throw unavailable(
+      `the backup has format ${version}, and the cluster still writes format ${current}; upgrade all nodes first`,
+    );
 }

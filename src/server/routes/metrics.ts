@@ -5,6 +5,7 @@ import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import type { Backlog } from '../../actors/owner/ports.ts';
 import type { CountGroup } from '../../protocol/actor-lists.ts';
+import type { ClusterFormat } from '../../protocol/format.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { PeerState } from '../../transport/peer-transport.ts';
@@ -318,4 +319,10 @@ export function addActorMetrics(
 function byType(histogram: ReturnType<typeof addHistogram>): (type: string) => Observe {
   const known = new Map<string, Observe>();
   return (type) => known.get(type) ?? (known.set(type, histogram({ type })).get(type) as Observe);
+}
+
+export function addFormatMetrics(registry: Registry, format: ClusterFormat): void {
+  const { gauge } = createMetricHelpers(registry);
+  gauge('cluster_format', 'The format that this node writes', () => format.current);
+  gauge('newest_format', 'The newest format that this node supports', () => format.supported.newest);
 }

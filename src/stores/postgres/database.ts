@@ -2,6 +2,7 @@ import pg from 'pg';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
+import { ClusterFormat, describeWriter, isSupported } from '../../protocol/format.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { PostgresPool } from './pool.ts';
@@ -111,6 +112,8 @@ export class Database {
   readonly title: string;
   /** The secret with which the cluster's workers authenticate each other. Empty until `prepare` has finished. */
   secret = '';
+  /** The format that this worker writes. It follows the column `store.version`. */
+  readonly format = new ClusterFormat();
   readonly #options: DatabaseOptions;
   readonly #pools: { readonly [use in Use]: pg.Pool };
   /** The checked-out connections. Each key is a function that destroys one connection, and the value names its pool. */
@@ -224,7 +227,7 @@ export class Database {
   async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
     try {
       await this.#checkServer();
-      if ((await this.#version(this.read)) !== MIGRATIONS.length)
+      if ((await this.#countMigrations(this.read)) < MIGRATIONS.length)
         await this.transaction('read committed', READ_MS, (query) => this.#migrate(query));
       await this.#checkRights();
       const [names] = await this.read<{ cluster: string; secret: string }>(
@@ -248,17 +251,20 @@ export class Database {
   }
 
   /**
-   * Returns an error if the schema is newer than this program supports, or now belongs to a different cluster. Returns
-   * null if the schema is compatible.
+   * Adopts the format of the store. Returns an error instead if this program does not support the format, or if the
+   * schema now belongs to a different cluster.
    */
-  checkCompatibility(version: number, cluster = this.#cluster): UsageError | null {
+  adoptFormat(version: number, cluster = this.#cluster): UsageError | null {
     // A different cluster name means that the schema was dropped and recreated. The shared secret has then changed too,
     // so new workers could not connect to this worker.
     if (cluster !== this.#cluster)
       return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
-    if (version <= MIGRATIONS.length) return null;
-    const problem = `its schema ${this.#options.schema} has version ${version}, and this program knows ${MIGRATIONS.length}`;
-    return this.#refusal(problem, 'a newer actorum has migrated it, so run that one');
+    if (!isSupported(version)) {
+      const problem = `its schema ${this.#options.schema} was written by ${describeWriter(version)}`;
+      return this.#refusal(problem, 'run that version (docs/upgrades.md)');
+    }
+    this.format.raise(version);
+    return null;
   }
 
   /** Aborts running statements and closes all connections. A pool supplied by the application is left open. */
@@ -392,34 +398,38 @@ export class Database {
     if (fsync === 'off') warn(`${this.title} has fsync=off, so a loss of power can destroy it; turn it on`);
   }
 
-  /** Returns the schema's migration version, or 0 if its tables have not been created yet. */
-  async #version(query: Query): Promise<number> {
+  /**
+   * Returns the number of applied migrations. During a rolling upgrade, this program may not know the last ones.
+   * @throws UsageError if this program does not support the format of the store
+   */
+  async #countMigrations(query: Query): Promise<number> {
     const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
       this.#options.schema,
     ]);
     if (tables.length === 0) return 0;
-    const [{ version = 0 } = {}] = await query<{ version: number }>('select version from $schema.store');
-    const fault = this.checkCompatibility(version);
+    const [store] = await query<{ version: number; migrations: number }>('select * from $schema.store');
+    if (store === undefined) return 0;
+    const fault = this.adoptFormat(store.version);
     if (fault !== null) throw fault;
-    return version;
+    return store.migrations;
   }
 
   async #migrate(query: Query): Promise<void> {
     const { schema, log } = this.#options;
     await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
-    const version = await this.#version(query);
-    if (version === MIGRATIONS.length) return;
+    const applied = await this.#countMigrations(query);
+    if (applied >= MIGRATIONS.length) return;
     // Avoid CREATE SCHEMA IF NOT EXISTS, which requires the CREATE privilege even when the schema already exists.
     const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
     if (schemas.length === 0) await query('create schema $schema');
-    for (const migration of MIGRATIONS.slice(version))
+    for (const migration of MIGRATIONS.slice(applied))
       await query(`set local search_path = $schema; ${migration}`);
     await query(
-      `insert into $schema.store (version, cluster, secret) values ($1, $2, $3)
-       on conflict (is_one) do update set version = excluded.version`,
-      [MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
+      `insert into $schema.store (version, migrations, cluster, secret) values ($1, $2, $3, $4)
+       on conflict (is_one) do update set migrations = excluded.migrations`,
+      [this.format.current, MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
     );
-    log.info(`brought the schema ${schema} of ${this.title} to version ${MIGRATIONS.length}`);
+    log.info(`brought the schema ${schema} of ${this.title} up to migration ${MIGRATIONS.length}`);
   }
 
   async #checkRights(): Promise<void> {

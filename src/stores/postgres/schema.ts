@@ -16,8 +16,8 @@ const SETTINGS = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 
 /**
- * The SQL of each migration. `MIGRATIONS[n]` upgrades the schema from version `n` to version `n + 1`. In the files,
- * `$settings` stands for `SETTINGS`. There and in all other SQL, `$schema` stands for the schema name.
+ * The SQL of each migration, in order. In the files, `$settings` stands for `SETTINGS`. There and in all other SQL,
+ * `$schema` stands for the schema name. Workers of the previous release keep running after a migration (decision 0080).
  */
 export const MIGRATIONS: readonly string[] = MIGRATION_TEXTS.map((sql) =>
   sql.replaceAll('$settings', SETTINGS),

@@ -30,6 +30,7 @@ import { startSweeping } from './sweeper.ts';
  * each partition.
  */
 export type Topology = {
+  /** The cluster format. */
   readonly version: number;
   readonly cluster: string;
   /** The time on the database's clock, in Unix milliseconds. */
@@ -319,7 +320,8 @@ export class Worker {
   async #checkFitness(): Promise<boolean> {
     const { database, log } = this.#options;
     try {
-      await this.clock.read(() => database.call<Topology | null>('topology'));
+      const topology = await this.clock.read(() => database.call<Topology | null>('topology'));
+      if (topology !== null && !this.#adoptFormat(topology)) return false;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
       this.#onStatement(error);
@@ -332,6 +334,13 @@ export class Worker {
     }
     this.#hasLoggedObstacle = obstacle !== null;
     return obstacle === null;
+  }
+
+  /** Adopts the cluster format. Stops the worker and returns false if it can no longer use the store. */
+  #adoptFormat({ version, cluster }: Topology): boolean {
+    const fault = this.#options.database.adoptFormat(version, cluster);
+    if (fault !== null) this.fail(`${fault.message}; ${fault.hint}`);
+    return fault === null;
   }
 
   /** Gives up all partitions at once. Uncommitted steps are discarded, as they may have a wrong time. */
@@ -362,6 +371,8 @@ export class Worker {
       leaseMs,
       this.#known.session,
       this.#known.index,
+      database.format.current,
+      database.format.supported.newest,
     ];
     const joined = await database.call<Joined | string>('join_cluster', ...values).then(
       (answer) => {
@@ -467,9 +478,10 @@ export class Worker {
         ),
       ),
     );
-    const { version, cluster, sessions, owners } = topology;
-    const fault = database.checkCompatibility(version, cluster);
-    if (fault !== null) this.fail(`${fault.message}; ${fault.hint}`);
+    const { version, sessions, owners } = topology;
+    // The next renewal returns the result.
+    if (this.#adoptFormat(topology) && version < database.format.supported.newest)
+      session.run(() => session.attempt(() => database.call<void>('raise_format')));
     this.#skipped = topology.skipped;
     this.#codes = topology.codes;
     this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));

@@ -257,6 +257,12 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return isMember(membership, node) || !isMember(membership, this.id);
   }
 
+  /** All voters and learners if this node leads; otherwise null, because a follower's list may be out of date. */
+  listLedMembers(): readonly string[] | null {
+    const { leader, peers } = this.replica.raft.snapshot.context;
+    return leader === this.id ? [this.id, ...peers] : null;
+  }
+
   invitation(): Invitation {
     const { transport, clusterName, voters: founders } = this.#options;
     const { voters } = this.status().membership;

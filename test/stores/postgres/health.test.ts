@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { FORMAT } from '../../../src/protocol/format.ts';
 import { hasPostgres } from '../../support/postgres.ts';
 import { PATIENT, workers } from './workers.ts';
 
@@ -24,7 +25,7 @@ it.runIf(hasPostgres)('shows the workers and the database, and what needs attent
 
   // This worker has joined with other code, and never takes its share.
   await sql(
-    "select $schema.join_cluster('s', 'p', 'late', '127.0.0.1:1', '0.0.0-old', '[]', 600000, null, 0)",
+    `select $schema.join_cluster('s', 'p', 'late', '127.0.0.1:1', '0.0.0-old', '[]', 600000, null, 0, ${FORMAT}, ${FORMAT})`,
   );
   await expect
     .poll(async () => (await status()).warnings, PATIENT)

@@ -12,6 +12,7 @@ import type { Reply } from '../../../src/actors/owner/idempotency.ts';
 import { Owner } from '../../../src/actors/owner/owner.ts';
 import { buildDeployError } from '../../../src/actors/owner/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { FORMAT } from '../../../src/protocol/format.ts';
 import { backupStore } from '../../../src/stores/postgres/backup.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
 import { Router } from '../../../src/stores/postgres/router.ts';
@@ -615,7 +616,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     await server.sql(`set local search_path = ${storeSchema};
-      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '', '[]', 600000, null, 0); select acquire('dead', 256)`);
+      select join_cluster('dead', 'dead', 'dead', '127.0.0.1:1', '', '[]', 600000, null, 0, ${FORMAT}, ${FORMAT}); select acquire('dead', 256)`);
     const calls = vi.spyOn(Database.prototype, 'call');
     onTestFinished(() => calls.mockRestore());
     const beganMs = performance.now();

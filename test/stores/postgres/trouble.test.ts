@@ -40,7 +40,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       [{ store: server.urlOf('app:s3cret', 'none') }, /"none" does not exist; create it/],
       [{ store: server.urlOf('app', storeSchema) }, /encoding is LATIN1/],
       [{ store: as('right'), storeSchema: 'more' }, /permission denied.*CREATE SCHEMA more AUTHORIZATION/],
-      [{ store, storeSchema }, /has version 99, and this program knows 1; a newer actorum/],
+      [{ store, storeSchema }, /a newer version of actorum \(format 99; .*run that version/],
       [{ store, dataDir: 'data' }, /dataDir is for the Raft store/],
       [{ leaseMs: 1000 }, /leaseMs is for PostgreSQL/],
     ] as const) {
@@ -150,7 +150,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   });
 
   it.each([
-    ['version = 2', 'a newer actorum'],
+    ['version = 99', 'a newer version of actorum'],
     ["cluster = 'other'", 'was created again'],
   ])('stops a worker when its schema gets %s', async (change, text) => {
     const { ask, sql } = await workers(1, ACTORS, { logLevel: 'silent' });

@@ -4,6 +4,7 @@ import {
   encodeIdempotencyKey,
   type IdempotencyKey,
 } from '../../../machines/operations.ts';
+import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { ClusterNode } from '../../../src/stores/raft/node.ts';
@@ -23,15 +24,18 @@ export class RaftCluster {
   isolated: SimulatedHost | null = null;
   /** Selects further messages that are lost. */
   loses: (body: { readonly type: string }) => boolean = () => false;
+  /** Called with each message that is delivered. */
+  onSend: (line: string) => void = () => {};
   readonly #schedule = new Schedule();
 
-  constructor(machineAt: (node: string) => AnyStateMachine) {
+  constructor(machineAt: (node: string) => AnyStateMachine, settings: Partial<RaftSettings> = {}) {
     this.hosts = NAMES.map(
       (name, seed) =>
         new SimulatedHost(name, NAMES, {
           schedule: this.#schedule,
           prng: new Prng(seed),
           workload: 'ryw-kv',
+          settings,
           rywWaitMs: 100,
           syncMs: () => 2,
           createCore: simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }])),
@@ -42,7 +46,9 @@ export class RaftCluster {
             if (this.isolated?.name === src || this.isolated?.name === dest) return;
             if (this.loses(body as never)) return;
             const to = this.hosts.find((host) => host.name === dest);
-            this.#schedule.after(1, () => to?.deliver(JSON.stringify({ src, dest, body })));
+            const line = JSON.stringify({ src, dest, body });
+            this.onSend(line);
+            this.#schedule.after(1, () => to?.deliver(line));
           },
         }),
     );

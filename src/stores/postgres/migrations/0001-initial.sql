@@ -9,10 +9,13 @@
 
 create table store (
   is_one boolean primary key default true check (is_one),
+  -- The cluster format. No row has a newer one, and only workers that support it may join.
   version int not null,
   -- The name of the cluster, and the secret with which its workers authenticate each other.
   cluster text not null,
   secret text not null,
+  -- The number of migrations that have been applied.
+  migrations int not null default 1,
   -- Commit indexes below this value date from before a restore, or from before the database lost commits.
   floor bigint not null default 0,
   -- The server run and WAL timeline on which the current sessions began.
@@ -37,8 +40,9 @@ create table sessions (
   process text not null,
   worker text not null,
   address text not null,
-  -- The version of actorum that the worker runs.
+  -- The version of actorum that the worker runs, and the newest format that it supports.
   program text not null,
+  newest_format int not null,
   -- The fingerprints of the worker's machines, as JSON (see code.ts).
   code text not null,
   joined_at timestamptz not null default clock_timestamp(),
@@ -248,7 +252,7 @@ end $$;
 -- the worker passes its latest confirmed commit (known_index) and its previous session (null if that had none).
 create function join_cluster(
   own text, own_process text, own_worker text, own_address text, own_program text, own_code text, lease_ms int,
-  known_session text, known_index bigint
+  known_session text, known_index bigint, own_format int, own_newest_format int
 ) returns json language plpgsql $settings as $$
 declare
   state store;
@@ -263,6 +267,7 @@ begin
   select * into state from store where is_one for update;
   -- The row is missing while pg_restore is still loading this table.
   if not found then return restoring; end if;
+  if state.version > own_newest_format then return '"the cluster has moved to a newer format"'; end if;
   is_copy := coalesce(state.copy_id <> present_copy(), false);
   -- The current time in microseconds, capped at the year 2112 so that a wrong clock cannot push indexes above 2^53.
   clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
@@ -285,11 +290,28 @@ begin
   perform realign_position();
   if has_function_privilege('public', 'send'::regproc, 'execute') then revoke execute on function send from public; end if;
   update store set server = present_server(), timeline = present_timeline(), copy_id = present_copy() where is_one;
-  insert into sessions (session, process, worker, address, program, code, lease, expires_at, last_index) values (
-    own, own_process, own_worker, own_address, own_program, own_code, lease_ms * interval '1 ms',
+  -- A database that has gone back in time may have lost the format that this worker writes.
+  update store set version = own_format where is_one and version < own_format;
+  insert into sessions (session, process, worker, address, program, newest_format, code, lease, expires_at, last_index) values (
+    own, own_process, own_worker, own_address, own_program, own_newest_format, own_code, lease_ms * interval '1 ms',
     clock_timestamp() + lease_ms * interval '1 ms', coalesce(first_index, highest_index()));
   return json_build_object('index', (select last_index from sessions where session = own), 'hasLost', has_lost,
     'isCopy', is_copy, 'hasNewTimeline', coalesce(state.timeline <> present_timeline(), false));
+end $$;
+
+-- Raises the cluster format to the newest one that all workers support. A worker still counts for a minute after its
+-- session, because it may be restarting or reconnecting. The lock keeps workers from joining meanwhile.
+create function raise_format() returns void language plpgsql $settings as $$
+declare
+  common int;
+begin
+  if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
+  perform from store where is_one for update skip locked;
+  if not found then return; end if;
+  common := least(
+    (select min(newest_format) from sessions where lease is not null),
+    (select min(newest_format) from sessions where ended_at > now() - interval '1 minute'));
+  update store set version = common where is_one and version < common;
 end $$;
 
 create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json language plpgsql $settings as $$ begin
