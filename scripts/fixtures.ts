@@ -1,0 +1,127 @@
+// npm run fixtures: writes the golden fixtures of the newest format. The tests in test/formats/ read them.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { Command } from 'commander';
+import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
+import { packageVersion } from '../src/host/package.ts';
+import { FORMAT } from '../src/protocol/format.ts';
+import type { NodeOptions } from '../src/server/index.ts';
+import { listDeclaredFields } from '../test/formats/declared-types.ts';
+import {
+  type GoldenNode,
+  goldenPath,
+  hashMigrations,
+  IDEMPOTENT,
+  type Manifest,
+  readManifest,
+  SCHEMA,
+  startGoldenNode,
+} from '../test/formats/golden.ts';
+import { createJob } from '../test/formats/machines.ts';
+import { recordMessages } from '../test/formats/messages.ts';
+import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
+import { eventually } from './interop/workspace.ts';
+
+const command = new Command('npm run fixtures --')
+  .description(`Writes ${goldenPath(FORMAT)}. Needs PostgreSQL.`)
+  .option('--overwrite-released', 'also replace the fixtures of a released version')
+  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+  .parse();
+
+const release = existsSync(goldenPath(FORMAT)) ? readManifest(FORMAT).release : null;
+const isReleased =
+  release !== null && !readFileSync('CHANGELOG.md', 'utf8').includes(`## ${release} - unreleased`);
+if (isReleased && !command.opts().overwriteReleased)
+  command.error(
+    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/protocol/format.ts; ` +
+      'or, if that release reads everything that this code writes, add --overwrite-released',
+  );
+if (!hasPostgres) command.error('PostgreSQL is not installed, and one of the fixtures is a dump; install it');
+
+const root = mkdtempSync(join(tmpdir(), 'actorum-fixtures-'));
+process.once('exit', () => rmSync(root, { recursive: true, force: true }));
+/** The fixtures replace the present ones only when all are written. */
+const draft = join(root, 'draft');
+mkdirSync(draft);
+const actors = { t: createJob() };
+
+await writeRaft('raft-log');
+await writeRaft('raft-checkpoint');
+for (const mode of MODES) await writeConflictStore(mode);
+await writeDump();
+save('messages.jsonl', `${(await recordMessages()).join('\n')}\n`);
+save('fields.txt', `${listDeclaredFields().join('\n')}\n`);
+const manifest: Manifest = { release: release ?? packageVersion(), migrations: hashMigrations() };
+save('manifest.json', `${JSON.stringify(manifest, null, 2)}\n`);
+rmSync(goldenPath(FORMAT), { recursive: true, force: true });
+cpSync(draft, goldenPath(FORMAT), { recursive: true });
+process.stdout.write(`wrote ${goldenPath(FORMAT)}\n`);
+
+function save(file: string, content: string | Buffer): void {
+  writeFileSync(join(draft, file), content);
+}
+
+function saveDirectory(name: string): void {
+  const files = ['data.mdb', 'journal.0', 'journal.1'];
+  execFileSync('tar', ['-czf', join(draft, `${name}.tar.gz`), '-C', join(root, name), ...files]);
+}
+
+/** A new node begins with the oldest format, so this waits for the newest. */
+async function start(options: NodeOptions): Promise<GoldenNode> {
+  const node = await startGoldenNode(options);
+  await eventually(async () => {
+    const metrics = await (await fetch(`${node.url}/metrics`)).text();
+    assert.ok(metrics.includes(`\nactorum_cluster_format ${FORMAT}\n`));
+  });
+  return node;
+}
+
+async function createActors({ ask }: GoldenNode): Promise<void> {
+  await ask('PUT', '/actors/t/inbox', {});
+  await ask('PUT', '/actors/t/paused', {});
+  await ask('POST', '/actors/t/paused/pause', {});
+  await ask('POST', '/actors/t/job', { type: 'START' });
+  await ask('POST', '/actors/t/job', { type: 'ADD' }, IDEMPOTENT);
+  await ask('POST', '/actors/t/job', { type: 'ADD' });
+  await eventually(async () => assert.ok((await ask('GET', '/actors/t/inbox')).undelivered));
+}
+
+/** Both directories have the same data: one as log entries, and one as the items of a checkpoint. */
+async function writeRaft(name: 'raft-log' | 'raft-checkpoint'): Promise<void> {
+  const node = await start({ dataDir: join(root, name), actors });
+  const { ask } = node;
+  await ask('PUT', '/kv/plain', 'first', IDEMPOTENT);
+  await ask('POST', '/txn', { success: [{ type: 'put', key: 'plain', value: 'second' }] });
+  const { id } = await ask('POST', '/leases', { ttlMs: 3_600_000 });
+  await ask('PUT', `/kv/leased?lease=${id}`, id);
+  await createActors(node);
+  if (name === 'raft-checkpoint') await ask('POST', '/compact', {});
+  else save('backup.jsonl', await (await fetch(`${node.url}/backup`)).text());
+  await node.stop();
+  saveDirectory(name);
+}
+
+async function writeConflictStore(mode: Mode): Promise<void> {
+  const { ask, stop } = await start({ dataDir: join(root, mode), workload: 'lww-kv', mode });
+  await ask('PUT', '/kv/plain', 'first');
+  await ask('PUT', '/kv/plain', 'second');
+  const { context } = await ask('PUT', '/kv/deleted', 'first');
+  await ask('DELETE', '/kv/deleted', undefined, mode === 'vv' ? { 'actorum-context': context } : {});
+  await stop();
+  saveDirectory(mode);
+}
+
+async function writeDump(): Promise<void> {
+  const server = await PostgresServer.start();
+  const node = await start({ store: server.url, storeSchema: SCHEMA, actors });
+  await createActors(node);
+  await node.stop();
+  // Otherwise each test would wait for this worker's lease.
+  await server.sql(`update ${SCHEMA}.sessions set lease = null`);
+  save('postgres.sql.gz', gzipSync(await server.dumpAsSql(SCHEMA)));
+  server.end();
+}
