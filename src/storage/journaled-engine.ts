@@ -3,6 +3,7 @@ import type { Engine, Key, Put } from './engine.ts';
 import { type Frame, readFrames, serializeFrame } from './journal.ts';
 import { Layer, Layered } from './memory-engine.ts';
 import { CheckedRecords } from './records.ts';
+import { checkFormat } from './recovery.ts';
 import { damaged, RESTORE, StorageError } from './storage-error.ts';
 
 type Bytes = Uint8Array;
@@ -261,9 +262,10 @@ function appliedNumber(inner: Engine<Bytes>): number {
   const record = inner.get(APPLIED_KEY);
   if (record === null) return 0;
   const number = RECORDS.open(APPLIED_KEY, record);
-  if (typeof number !== 'number')
-    throw damaged('the record that says which batches the database contains is damaged');
-  return number;
+  if (typeof number === 'number') return number;
+  // A newer format may encode this record differently, which is no damage.
+  checkFormat(inner, RECORDS);
+  throw damaged('the record that says which batches the database contains is damaged');
 }
 
 /** The number comes last. After a crash before it, the journal still has all these batches. */

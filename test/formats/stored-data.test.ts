@@ -10,6 +10,7 @@ import { FORMAT } from '../../src/protocol/format.ts';
 import { directoryStorage } from '../../src/replica/open-disk.ts';
 import type { NodeOptions } from '../../src/server/index.ts';
 import { BackupReader } from '../../src/server/routes/backup-file.ts';
+import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { startTestNode } from '../../src/testing/index.ts';
 import { makeFolder } from '../server/conflict-nodes.ts';
 import { runCommand } from '../support/command.ts';
@@ -132,19 +133,34 @@ describe.each(listFormats())('data of format %i', (format) => {
   });
 });
 
+/** Makes all records except the superblocks unreadable, as a newer format may. */
+async function replaceRecords(dataDir: string): Promise<void> {
+  const engine = await LmdbEngine.open(dataDir);
+  const keys = [...engine.keys('\0', '\xff')].filter((key) => !key.startsWith('B'));
+  await new Promise((done) =>
+    engine.commit(
+      keys.map((key) => [key, Buffer.from('next')]),
+      done,
+    ),
+  );
+  await engine.close();
+}
+
 describe('data of a newer format is refused and left unchanged', () => {
   const refusal = `written by a newer version of actorum (format ${FORMAT + 1};`;
 
   it.each([
-    ['raft-checkpoint', 'ryw-kv', {}],
-    ['lww', 'lww-kv', { workload: 'lww-kv' }],
-  ] as const)('in the directory %s', async (name, workload, options) => {
+    ['raft-checkpoint', 'ryw-kv', {}, true],
+    ['lww', 'lww-kv', { workload: 'lww-kv' }, false],
+  ] as const)('in the directory %s', async (name, workload, options, hasOtherRecords) => {
     const dataDir = unpack(FORMAT, name);
     const storage = await directoryStorage(dataDir, workload, () => {});
     await new Promise((opened) => storage.open('n1', ['n1'], opened));
     // The next release would call `raise`.
     storage.format.raises.next(FORMAT + 1);
+    if (hasOtherRecords) await storage.space?.dropGarbage();
     await storage.close();
+    if (hasOtherRecords) await replaceRecords(dataDir);
     const before = hashFiles(dataDir);
     await expect(start({ dataDir, logLevel: 'silent', ...options })).rejects.toThrow(refusal);
     await expect(directoryStorage(dataDir, workload, () => {})).rejects.toThrow(refusal);
