@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { chmodSync, linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory, OWNER_ONLY } from '../../host/make-directory.ts';
@@ -12,14 +13,19 @@ type ProcessMark = {
   readonly began: string | null;
 };
 
+type ProcessStat = { readonly state: string; readonly began: string };
+
+/** Other systems without /proc cannot use `ps`, because their start times move when the clock is set. */
+const statOf = process.platform === 'darwin' ? readStatFromPs : readStatFromProc;
+
 export function ownMark(): ProcessMark {
   return { pid: process.pid, boot: bootId(), began: statOf(process.pid)?.began ?? null };
 }
 
-/** Whether the process still runs. On systems without /proc, only the process number is checked. */
-export function isAlive({ pid, boot, began }: ProcessMark): boolean {
+/** Whether the process still runs. If the system does not tell its start time, only the process number is checked. */
+export function isAlive({ pid, boot, began }: ProcessMark, readStat = statOf): boolean {
   if (boot !== null && boot !== bootId()) return false;
-  const stat = statOf(pid);
+  const stat = readStat(pid);
   if (stat === null) return existsByNumber(pid);
   // A zombie process has ended, and waits for its parent to read its status.
   return !/[ZX]/.test(stat.state) && (began === null || stat.began === began);
@@ -30,12 +36,25 @@ function bootId(): string | null {
 }
 
 /** The state and the start time of a process (proc(5)); null if there is no such process, or no /proc. */
-function statOf(pid: number): { readonly state: string; readonly began: string } | null {
+function readStatFromProc(pid: number): ProcessStat | null {
   const text = read(`/proc/${pid}/stat`);
   // The second field is the program's name in parentheses, which may contain any character.
   const fields = text?.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state, began] = [fields?.[0], fields?.[19]];
   return state === undefined || began === undefined ? null : { state, began };
+}
+
+/** The same from ps(1); null if there is no such process, or no `ps`. */
+export function readStatFromPs(pid: number): ProcessStat | null {
+  // All processes must get the same text for one start time.
+  const env = { ...process.env, LC_ALL: 'C', TZ: 'UTC' };
+  const { status, stdout } = spawnSync('ps', ['-o', 'state=', '-o', 'lstart=', '-p', String(pid)], {
+    encoding: 'utf8',
+    env,
+  });
+  if (status !== 0) return null;
+  const [flags = '', ...time] = stdout.trim().split(/\s+/);
+  return { state: flags.charAt(0), began: time.join(' ') };
 }
 
 function existsByNumber(pid: number): boolean {
