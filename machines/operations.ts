@@ -159,8 +159,16 @@ export type RestoreOperation = {
 
 /** Appended by `admin recover`, so that the new cluster repeats no index of the lost one. */
 export type RecoveryOperation =
-  /** Later entries get indexes above all that a cluster can have used by this time, in ms since 1970. */
-  | { readonly type: 'recovery'; readonly action: 'skip'; readonly wallMs: number }
+  /**
+   * Later entries get indexes above all that a cluster can have used by this time, in ms since 1970. The `unconfirmed`
+   * entries before this one may differ from those of the lost cluster.
+   */
+  | {
+      readonly type: 'recovery';
+      readonly action: 'skip';
+      readonly wallMs: number;
+      readonly unconfirmed: number;
+    }
   /** Gives a key or an actor the index of this entry, if it exists. `name` is its name in the replicated state. */
   | { readonly type: 'recovery'; readonly action: 'renumberKey' | 'renumberActor'; readonly name: string };
 

@@ -183,8 +183,8 @@ function isEntryOperation(value: unknown): boolean {
   return value.type === 'members' ? isMembership(value.membership) : isLoggedOperation(value);
 }
 
-function isRecoveryOperation({ action, wallMs, name }: Fields): boolean {
-  if (action === 'skip') return isCount(wallMs);
+function isRecoveryOperation({ action, wallMs, unconfirmed, name }: Fields): boolean {
+  if (action === 'skip') return isCount(wallMs) && isCount(unconfirmed);
   return (action === 'renumberKey' || action === 'renumberActor') && isText(name);
 }
 

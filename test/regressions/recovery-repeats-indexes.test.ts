@@ -66,8 +66,14 @@ it('indexes grow through repeated recoveries of one directory and restores of on
 it('entries that the survivor may hold alone get new indexes, also on a node that joins', async () => {
   const cluster = await EmbeddedCluster.plan(IDS, [counter]);
   await start(cluster, IDS);
+  const veteran = await cluster.ask('n3', 'PUT', '/kv/veteran', 1);
+  await succeed(adminCommand, 'compact', '--via', cluster.url('n3'));
+  await cluster.ask('n3', 'PUT', '/kv/waiter', 0);
+  await cluster.ask('n3', 'DELETE', '/kv/waiter');
   // The survivor cannot tell these from entries that a later leader has replaced, under the same indexes.
   const key = await cluster.ask('n3', 'PUT', '/kv/stock', 1);
+  await cluster.ask('n3', 'PUT', '/kv/waiter', 1);
+  await cluster.ask('n3', 'PUT', '/kv/veteran', 2);
   const actor = await cluster.ask('n3', 'POST', '/actors/counter/c', ADD);
   await cluster.ready('n3');
   await stop(cluster, IDS);
@@ -75,6 +81,14 @@ it('entries that the survivor may hold alone get new indexes, also on a node tha
   await start(cluster, ['n3']);
   await cluster.join('n4', 'n3');
   await cluster.ready('n4');
+
+  // Locks compare the indexes at which keys were created, and queue in their order.
+  const { body } = await cluster.ask('n4', 'POST', '/txn', { success: [{ type: 'get', prefix: '' }] });
+  const [stock, checkpointed, waiter] = body.results[0].items;
+  expect(checkpointed.created).toBe(veteran.body.index);
+  expect(stock.created).toBeGreaterThan(2 ** 32);
+  expect(waiter.created).toBeGreaterThan(stock.created);
+  expect(waiter.created).toBeLessThan(waiter.index);
 
   const ifMatch = (index: number) => ({ 'if-match': `"${index}"` });
   const put = (index: number) => cluster.ask('n4', 'PUT', '/kv/stock', 2, ifMatch(index));

@@ -112,11 +112,12 @@ export function chooseUnusedIndex(used: number, wallMs: number): number {
   return clock > used ? clock : used + INDEX_GAP + (clock % INDEX_GAP);
 }
 
-/** Raises the current revision to an unused one, as the end of a restore does. */
-export function skipRevisions(items: StateItems, revision: number, wallMs: number): void {
+/** Raises the current revision to an unused one, as the end of a restore does. Returns the new revision. */
+export function skipRevisions(items: StateItems, revision: number, wallMs: number): number {
   const status = readRestoreStatus(items);
   const floor = chooseUnusedIndex(revision, wallMs);
   items.set(RESTORE, [revision, { ...status, floor, offset: status.offset + floor - revision }]);
+  return floor;
 }
 
 /**

@@ -6,6 +6,10 @@ import { skipRevisions } from './backup.ts';
 import { type KeyItem, nameOfKey, STRING_KEYS } from './key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
+/** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */
+const RECOVERY = 'recovery';
+type RecoveryItem = readonly [confirmed: number, jump: number];
+
 /**
  * Returns the operations with which `admin recover` keeps a new cluster from repeating an index of the lost one.
  *
@@ -23,7 +27,7 @@ export function planRecovery(unconfirmed: readonly Entry[], wallMs: number): Rec
     if (op?.type === 'commit') actors.add(op.name);
   }
   return [
-    { type: 'recovery', action: 'skip', wallMs: Math.floor(wallMs) },
+    { type: 'recovery', action: 'skip', wallMs: Math.floor(wallMs), unconfirmed: unconfirmed.length },
     ...Array.from(keys, (name) => ({ type: 'recovery', action: 'renumberKey', name }) as const),
     ...Array.from(actors, (name) => ({ type: 'recovery', action: 'renumberActor', name }) as const),
   ];
@@ -37,13 +41,22 @@ export function applyRecovery(
   revision: number,
 ): void {
   switch (op.action) {
-    case 'skip':
-      return skipRevisions(items, revision, op.wallMs);
+    case 'skip': {
+      const jump = skipRevisions(items, revision, op.wallMs) - revision;
+      return items.set(RECOVERY, [revision - 1 - op.unconfirmed, jump] satisfies RecoveryItem);
+    }
     case 'renumberActor':
       return tables.renumber(op.name, revision);
-    case 'renumberKey': {
-      const item = items.get<KeyItem>(op.name);
-      if (item !== undefined) items.set(op.name, [revision, ...item.slice(1)]);
-    }
+    case 'renumberKey':
+      return renumberKey(items, op.name, revision);
   }
+}
+
+function renumberKey(items: StateItems, name: string, revision: number): void {
+  const item = items.get<KeyItem>(name);
+  if (item === undefined) return;
+  const [, value, created, ...rest] = item;
+  const [confirmed, jump] = items.get<RecoveryItem>(RECOVERY) ?? [revision, 0];
+  // All create revisions move by the same amount, because their order is the queue of a lock.
+  items.set(name, [revision, value, created > confirmed ? created + jump : created, ...rest]);
 }
