@@ -149,7 +149,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await stop();
     throw error;
   });
-  if (joinUrl !== null && !isMember(running))
+  if (joinUrl !== null && !running.status().membership.voters.includes(id))
     joinInBackground(running, { url: joinUrl, ...access }, options, log, stopping.signal);
   return {
     ...httpServer,
