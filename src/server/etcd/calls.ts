@@ -3,6 +3,7 @@ import type { DescMessage, Message, MessageInitShape } from '@bufbuild/protobuf'
 import { status } from '@grpc/grpc-js';
 import { bufferCount, filter, interval, map, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
+import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { createRateLimit } from '../http/access.ts';
@@ -18,6 +19,8 @@ const LEADERLESS_SECONDS = 4;
 const ENVELOPE_BYTES = 16 * 1024;
 /** A response up to this size takes less memory than its call, so it does not count as unread. */
 const UNCOUNTED_BYTES = 1024;
+/** Watches wait while this share of `unreadBytes` is in use. The rest is for responses that cannot wait. */
+const WATCH_SHARE = 0.75;
 
 export type Response = MessageInitShape<DescMessage>;
 
@@ -41,7 +44,7 @@ export class Calls {
   readonly #isWithinRate: (address: string) => boolean;
   readonly #streams = new Set<ResponseStream<Response>>();
   /** The bytes that each caller has yet to read. The one that has waited longest comes first. */
-  readonly #unread = new TransientMap<Caller, number>();
+  readonly #unread = new TransientMap<Caller, { readonly bytes: number; readonly sinceMs: number }>();
   #unreadBytes = 0;
   #open = 0;
   #isClosing = false;
@@ -89,16 +92,14 @@ export class Calls {
     requests: AsyncIterable<Message>,
     output: Output<Response>,
   ): Promise<void> {
-    const responses = new ResponseStream<Response>({
-      ...output,
-      write: (bytes, done) => {
-        this.#hold(caller, bytes.length);
-        output.write(bytes, () => {
-          this.#release(caller, bytes.length);
-          done();
-        });
-      },
-    });
+    const write: typeof output.write = (bytes, done) => {
+      this.#hold(caller, bytes.length);
+      output.write(bytes, () => {
+        this.#release(caller, bytes.length);
+        done();
+      });
+    };
+    const responses = new ResponseStream<Response>({ ...output, write }, () => this.#makeRoomForEvents());
     this.#streams.add(responses);
     caller.onClose(() => {
       responses.end(null);
@@ -159,20 +160,34 @@ export class Calls {
 
   /** Counts bytes as unread. Makes room for them by closing the connections that have not read for the longest time. */
   #hold(caller: Caller, bytes: number): void {
-    while (this.#unread.size > 0 && this.#unreadBytes + bytes > this.#limits.unreadBytes) {
-      const slowest = this.#unread.keys().next().value as Caller;
-      this.#release(slowest);
-      slowest.socket()?.destroy();
-    }
-    this.#unread.set(caller, (this.#unread.get(caller) ?? 0) + bytes);
+    while (this.#unread.size > 0 && this.#unreadBytes + bytes > this.#limits.unreadBytes)
+      this.#disconnect(this.#unread.keys().next().value as Caller);
+    const held = this.#unread.get(caller) ?? { bytes: 0, sinceMs: monotonicMs() };
+    this.#unread.set(caller, { ...held, bytes: held.bytes + bytes });
     this.#unreadBytes += bytes;
   }
 
+  /** Disconnects stalled clients until watches have room. Returns false if they must wait for clients that still read. */
+  #makeRoomForEvents(): boolean {
+    const { unreadBytes, stalledMs } = this.#limits;
+    while (this.#unreadBytes > WATCH_SHARE * unreadBytes) {
+      const slowest = this.#unread.keys().next().value as Caller;
+      if (monotonicMs() < (this.#unread.get(slowest)?.sinceMs ?? 0) + stalledMs) return false;
+      this.#disconnect(slowest);
+    }
+    return true;
+  }
+
+  #disconnect(caller: Caller): void {
+    this.#release(caller);
+    caller.socket()?.destroy();
+  }
+
   #release(caller: Caller, bytes = Number.POSITIVE_INFINITY): void {
-    const held = this.#unread.get(caller) ?? 0;
+    const held = this.#unread.get(caller)?.bytes ?? 0;
     this.#unreadBytes -= Math.min(held, bytes);
     this.#unread.delete(caller);
-    if (held > bytes) this.#unread.set(caller, held - bytes);
+    if (held > bytes) this.#unread.set(caller, { bytes: held - bytes, sinceMs: monotonicMs() });
   }
 
   #convert(error: unknown): RpcError {

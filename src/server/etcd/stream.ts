@@ -1,8 +1,10 @@
-import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
+import { firstValueFrom, ReplaySubject, Subject, takeUntil, timer } from 'rxjs';
 import type { RpcError } from './errors.ts';
 
 /** A stream takes no more responses while its client has this much to read. */
 const BUFFERED_BYTES = 64 * 1024;
+/** How often a stream with waiting events asks whether the node has room for them. */
+const RETRY_MS = 50;
 
 /** The response side of a stream in gRPC or in the gateway. */
 export type Output<Response> = {
@@ -18,10 +20,14 @@ export class ResponseStream<Response> {
   readonly drains = new Subject<void>();
   readonly ended = new ReplaySubject<void>();
   readonly #output: Output<Response>;
+  readonly #makeRoom: () => boolean;
+  #isWaitingForRoom = false;
   #bufferedBytes = 0;
   #hasEnded = false;
 
-  constructor(output: Output<Response>) {
+  /** @param makeRoom returns whether the unread responses of all streams leave room for more events */
+  constructor(output: Output<Response>, makeRoom: () => boolean) {
+    this.#makeRoom = makeRoom;
     this.#output = output;
   }
 
@@ -31,6 +37,20 @@ export class ResponseStream<Response> {
 
   get isReady(): boolean {
     return !this.#hasEnded && this.#bufferedBytes < BUFFERED_BYTES;
+  }
+
+  /** Whether the events of a watch may be sent now. If not, `drains` emits when to ask again. */
+  admitEvents(): boolean {
+    if (!this.isReady || this.#isWaitingForRoom) return false;
+    if (this.#makeRoom()) return true;
+    this.#isWaitingForRoom = true;
+    timer(RETRY_MS)
+      .pipe(takeUntil(this.ended))
+      .subscribe(() => {
+        this.#isWaitingForRoom = false;
+        if (this.isReady) this.drains.next();
+      });
+    return false;
   }
 
   /** Resolves when the client has read enough, or the stream has ended. */

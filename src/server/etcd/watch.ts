@@ -69,8 +69,9 @@ class Watches {
     const after = startRevision === 0n ? this.#keys.history.revision : toNumber(startRevision) - 1;
     const watch: KeyWatch = this.#keys.watches.open(range, after, {
       isReady: () => {
-        if (!this.#responses.isReady) this.#waiting.add(watch);
-        return this.#responses.isReady;
+        if (this.#responses.admitEvents()) return true;
+        this.#waiting.add(watch);
+        return false;
       },
       send: (changes) => this.#sendEvents(watchId, changes),
       // As in etcd, the id stays in use until the client cancels the watch.
@@ -108,7 +109,7 @@ class Watches {
 
   resume(): void {
     for (const watch of this.#waiting) {
-      if (!this.#responses.isReady) return;
+      if (!this.#responses.admitEvents()) return;
       this.#waiting.delete(watch);
       watch.resume();
     }

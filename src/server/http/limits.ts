@@ -11,6 +11,8 @@ export type Limits = {
   readonly unreadBytes: number;
   /** The maximum number of requests per second from one IP address. Further requests get 429. */
   readonly requestsPerSecond: number;
+  /** While etcd's watches wait for room in `unreadBytes`, a client that reads nothing for this long is disconnected. */
+  readonly stalledMs: number;
   readonly connections: number;
   /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
   readonly headersMs: number;
@@ -32,6 +34,7 @@ export const LIMITS: Limits = {
   openRequests: 10_000,
   unreadBytes: 128 * 1024 * 1024,
   requestsPerSecond: Number.POSITIVE_INFINITY,
+  stalledMs: 5000,
   connections: 10_000,
   headersMs: 10_000,
   requestMs: 30_000,

@@ -120,7 +120,7 @@ it('a recovery renumbers the keys of a transaction, keeps their leases, and ends
     planRecovery([entry], 1000).map((op) => ({ ...entry, op })),
   );
   expect([...state.keys.scan(ALL)]).toMatchObject([{ written: state.revision, version: 1, lease: '7' }]);
-  expect(state.keys.history.floor).toBe(state.revision);
+  expect(state.keys.history.floor).toBe(state.revision - 1);
 });
 
 it('the estimate of a result covers reads, previous values and own writes', () => {

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { TransactionResult } from '../../../machines/keys/transactions.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
@@ -218,6 +218,25 @@ describe('limits', () => {
     expect(steps).toEqual(['read', 'format', 'read', 'format']);
   });
 
+  it('make watches wait when one write would exceed the unread bytes of all streams', async () => {
+    const { client, node } = await start({ unreadBytes: 500_000, stalledMs: 120_000 });
+    const streams = await Promise.all(Array.from({ length: 20 }, () => watch(client, { key })));
+    node.write('a', 'x'.repeat(100_000));
+    await expect.poll(() => streams.every(({ responses }) => responses.length > 1), PATIENCE).toBe(true);
+    expect(streams.map(({ responses }) => revisionsOf(responses))).toEqual(streams.map(() => [1]));
+  });
+
+  it('disconnect a stalled client for which other watches wait', async () => {
+    const { client, node, url } = await start({ unreadBytes: 1_200_000, stalledMs: 0 });
+    const stalled = await watch(client, { key });
+    const other = await watch(new EtcdClient(url), { key: btoa('b') });
+    node.write('a', 'x'.repeat(1_000_000));
+    node.write('b', 1);
+    await expect
+      .poll(() => [stalled.responses[1]?.code, revisionsOf(other.responses)], PATIENCE)
+      .toEqual([14, [2]]);
+  });
+
   it('close the connection that has left its responses unread for the longest time', async () => {
     const { client, node, url } = await start({ unreadBytes: 1_500_000 });
     const [first, second] = [await watch(client, { key }), await watch(new EtcdClient(url), { key })];
@@ -226,6 +245,59 @@ describe('limits', () => {
       .poll(() => [first.responses[1]?.code, revisionsOf(second.responses)], PATIENCE)
       .toEqual([14, [1]]);
   });
+});
+
+it('watches from the current revision after a compaction and after a restore', async () => {
+  const [{ cluster, client }, copy] = await Promise.all([startServed(), startServed()]);
+  async function watchFromNow(target: EtcdClient) {
+    const { revision } = (await target.call('kv/range', { key })).header;
+    const { responses } = await watch(target, { ...ALL, start_revision: revision });
+    const next = Number((await target.call('kv/put', { key })).header.revision);
+    await expect
+      .poll(() => responses.at(-1).canceled || revisionsOf(responses).includes(next), PATIENCE)
+      .toBe(true);
+    return revisionsOf(responses).map((one) => (one === next ? 'next' : 'current'));
+  }
+  await client.call('kv/put', { key });
+  await cluster.ask('n1', 'POST', '/compact', {});
+  expect(await watchFromNow(client)).toEqual(['current', 'next']);
+
+  // This revision is too large to keep.
+  const success = Array.from({ length: 100 }, (_, n) => ({
+    request_put: { key: btoa(`${n}`.padEnd(1000)) },
+  }));
+  await client.call('kv/txn', { success });
+  await cluster.ask('n1', 'POST', '/compact', {});
+  expect(await watchFromNow(client)).toEqual(['next']);
+
+  const file = join(cluster.directory, 'backup');
+  await runCommand(backupCommand, [cluster.url('n1'), file]);
+  await runCommand(restoreCommand, [copy.cluster.url('n1'), file]);
+  expect(await watchFromNow(copy.client)).toEqual(['next']);
+});
+
+it('counts a range once for all pages of a list, while its keys change', async () => {
+  const { client, node } = await start();
+  for (let n = 100; n < 200; n += 1) node.write(`${n}`, n);
+  const revision = node.index;
+  const scan = node.keys.scan.bind(node.keys);
+  let scanned = 0;
+  vi.spyOn(node.keys, 'scan').mockImplementation(function* (...given) {
+    for (const item of scan(...given)) {
+      scanned += 1;
+      yield item;
+    }
+  });
+  const readAfter = (last: number, more: object) =>
+    client.call('kv/range', { ...ALL, key: btoa(`${last}\0`.padStart(4, '0')), limit: 10, ...more });
+  for (let left = 100; left > 0; left -= 10) {
+    const { count, kvs, more = false } = await readAfter(199 - left, { revision });
+    expect([Number(count), kvs.length, more]).toEqual([left, 10, left > 10]);
+    node.write(`new ${left}`, 0);
+  }
+  expect(scanned).toBeLessThan(200);
+  expect(await readAfter(109, {})).toMatchObject({ count: '100' });
+  expect((await readAfter(109, { revision, min_mod_revision: 50 })).kvs).toHaveLength(10);
 });
 
 it('names the replacement of a call that it does not serve', async () => {

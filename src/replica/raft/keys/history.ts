@@ -125,10 +125,27 @@ export class KeyHistory {
     this.#raiseFloor(revision - 1);
   }
 
-  /** Drops all changes. The history then begins after `revision`. */
-  clear(revision: number): void {
+  /** Drops all changes. The history then begins after `floor`; no key has changed between that and `revision`. */
+  clear(revision: number, floor = revision): void {
     this.#revision = revision;
-    this.#raiseFloor(revision);
+    this.#raiseFloor(floor);
+  }
+
+  /**
+   * Drops all replaced values. A watch can still begin at the current revision, so the keys of that revision stay. If
+   * they are too many, `unusedRevision` becomes the current one instead.
+   */
+  release(unusedRevision: number): void {
+    const revision = this.#revision;
+    const latest = this.#blocks.flatMap(({ links }) => links.filter((link) => link.revision === revision));
+    const bytes = latest.reduce((sum, { key }) => sum + CHANGE_BYTES + key.length, 0);
+    if (bytes > BLOCK_BYTES) return this.clear(unusedRevision, revision);
+    if (latest.length === 0) return;
+    const floor = Math.max(this.#floor, revision - 1);
+    this.clear(revision);
+    this.#floor = floor;
+    this.#compacted = revision;
+    for (const { key } of latest) this.record(revision, key, null);
   }
 
   /** Yields the changes in a range after a revision, oldest first. `after` must be at least `floor`. */

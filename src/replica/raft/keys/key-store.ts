@@ -16,6 +16,7 @@ import { decodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../
 import type { StateItems } from '../state-items.ts';
 import { KeyHistory } from './history.ts';
 import { Leases, moveKey } from './leases.ts';
+import { findPage, Pager } from './paging.ts';
 import {
   checkRevision,
   type KeyReader,
@@ -29,6 +30,7 @@ import { KeyWatches } from './watches.ts';
 export class KeyStore implements KeyReader {
   readonly leases: Leases;
   readonly watches = new KeyWatches(() => this.#history);
+  readonly #pager = new Pager(this);
   readonly #items: StateItems;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
@@ -69,8 +71,12 @@ export class KeyStore implements KeyReader {
 
   /** Evaluates a transaction that only reads, on this node's own state. */
   query(transaction: Transaction, maxLength = MAX_RESULT_LENGTH): TransactionResult | Refusal {
-    const plan = planTransaction(this, transaction, this.revision, maxLength);
-    return plan.type === 'error' ? plan : plan.result;
+    const evaluate = (keys: KeyReader) => {
+      const plan = planTransaction(keys, transaction, this.revision, maxLength);
+      return plan.type === 'error' ? plan : plan.result;
+    };
+    const page = findPage(transaction);
+    return page === null ? evaluate(this) : this.#pager.read(page, evaluate);
   }
 
   /**
@@ -94,7 +100,7 @@ export class KeyStore implements KeyReader {
   /** Follows a restore or a recovery, which changes keys without a record. No read or watch can reach across it. */
   restartHistory(revision: number): void {
     this.leases.changeLeader(null);
-    this.#history.clear(revision);
+    this.#history.clear(revision, revision - 1);
     this.watches.resynchronize();
   }
 
@@ -128,7 +134,7 @@ export class KeyStore implements KeyReader {
 
   #compact({ revision }: CompactOperation): Outcome {
     const history = this.#history;
-    if (revision === 'all') history.clear(history.revision);
+    if (revision === 'all') history.release(this.#index);
     else {
       const refusal = checkRevision(revision, history.compacted + 1, this.revision);
       if (refusal !== null) return refusal;
