@@ -42,15 +42,13 @@ export class RequestFailed extends Error {
   /** @param reason why the last attempt failed */
   constructor(details: FailureDetails, reason: string, options?: { readonly cause?: unknown }) {
     const { type, key, applied, node, attempts } = details;
+    const operation = key === '' ? type : `${type} ${inBrief(key)}`;
     const where = node === undefined ? '' : ` at ${node}`;
     const tries = attempts === 1 ? '1 attempt' : `${attempts} attempts`;
     const isWrite =
       ['put', 'delete', 'deletePrefix', 'transaction', 'revoke'].includes(type) || isRequestType(type);
     const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
-    super(
-      `${type} ${inBrief(key)} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`,
-      options,
-    );
+    super(`${operation} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`, options);
     this.type = type;
     this.key = key;
     this.applied = applied;

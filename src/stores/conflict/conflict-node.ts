@@ -157,7 +157,8 @@ export class ConflictNode {
     this.#timers.set('progress', PROGRESS_MS, () => {
       const { obstacle } = this;
       const text = obstacle ?? `${this.id} has caught up, and is ready`;
-      if (obstacle !== reported) emit(this.#streams.notices, { kind: 'readiness', text });
+      const kind = obstacle === null ? 'catching up' : 'readiness';
+      if (obstacle !== reported) emit(this.#streams.notices, { kind, text });
       this.#reportProgress(obstacle);
     });
   }
