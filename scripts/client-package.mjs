@@ -19,6 +19,8 @@ const manifest = {
   type: 'module',
   sideEffects: false,
   engines,
+  main: './index.js',
+  types: './types/src/client/index.d.ts',
   exports: {
     '.': { types: './types/src/client/index.d.ts', default: './index.js' },
     './package.json': './package.json',

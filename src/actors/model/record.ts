@@ -9,7 +9,7 @@ import { decodePlain } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
- * `FORMAT` in `src/storage/superblock.ts` and a fixture in `test/storage/formats/`.
+ * `FORMAT` in `src/protocol/format.ts` (decision 0080).
  */
 
 /** The kinds of child actors that run asynchronously, outside their parent's steps. */

@@ -135,6 +135,7 @@ function unfinished({ file, text }: Source): Violation[] {
 const KINDS_OF_TESTS = [
   'end-to-end',
   'regressions',
+  'formats',
   'project',
   'machines/models',
   'machines/raft/paper',
