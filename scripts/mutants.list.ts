@@ -348,7 +348,7 @@ export const MUTANTS: readonly Mutant[] = [
   // Running work is matched to new code by meaning.
   {
     name: 'deploy: running work is matched by its id',
-    file: 'src/actors/step/persistence.ts',
+    file: 'src/actors/step/restore.ts',
     search: 'if (this.#isSameCode && !isMoved) return',
     replace: 'if (!isMoved) return',
     test: 'test/testing/simulator/actor-run.test.ts',

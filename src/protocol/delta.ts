@@ -34,9 +34,14 @@ export function diffTexts(before: string, after: string): TextDelta | null {
 }
 
 /** Returns the text that a delta makes of `before`, or null if that text does not have the delta's checksum. */
-export function applyDelta(before: string, [checksum, pieces]: TextDelta): string | null {
-  const text = pieces.map((piece) => (typeof piece === 'string' ? piece : before.slice(...piece))).join('');
-  return crc32(text) === checksum ? text : null;
+export function applyDelta(before: string, delta: TextDelta): string | null {
+  const text = joinPieces(before, delta);
+  return crc32(text) === delta[0] ? text : null;
+}
+
+/** Like `applyDelta`, without verifying the checksum. */
+export function joinPieces(before: string, [, pieces]: TextDelta): string {
+  return pieces.map((piece) => (typeof piece === 'string' ? piece : before.slice(...piece))).join('');
 }
 
 /** Returns one delta that has the effect of `first` and then `second`. It needs none of the texts. */

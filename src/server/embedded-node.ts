@@ -5,7 +5,7 @@ import type { ActorService } from '../actors/actor-service.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { HttpError } from '../actors/model/errors.ts';
 import type { Issue } from '../actors/model/schemas.ts';
-import type { Replacement } from '../actors/step/persistence.ts';
+import type { Replacement } from '../actors/step/restore.ts';
 import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import type { CreateArguments, MachineOf, Machines } from '../protocol/machine-types.ts';

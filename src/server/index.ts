@@ -30,7 +30,7 @@ export type { Migrate, Migrated } from '../actors/model/migration.ts';
 export type { Issue, Schemas } from '../actors/model/schemas.ts';
 export type { SourceOptions } from '../actors/model/sources.ts';
 export type { StoredClass } from '../actors/model/values.ts';
-export type { Replacement } from '../actors/step/persistence.ts';
+export type { Replacement } from '../actors/step/restore.ts';
 export type { ActorSnapshot } from '../client/snapshots.ts';
 export type { LogFormat, LogLevel } from '../host/log.ts';
 export type { MachineOf, Machines, StatePath, System } from '../protocol/machine-types.ts';

@@ -1,15 +1,18 @@
 import type { AnyEventObject } from 'xstate';
+import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { ActorType } from '../model/actor-types.ts';
+import { ChildIndex } from '../model/details.ts';
 import type { InvocationResult } from '../model/environment.ts';
-import { splitName } from '../model/record.ts';
+import { parseDetails, splitName } from '../model/record.ts';
 import type { Source } from '../model/sources.ts';
 import { describeError } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
-import { LiveActor, type StepContext } from '../step/live-actor.ts';
-import { load } from '../step/persistence.ts';
+import { createIdleContext, LiveActor, type LiveChild, type StepContext } from '../step/live-actor.ts';
+import { attach, load } from '../step/restore.ts';
 import type { InvocationUpdate } from '../step/result.ts';
-import { formatName } from '../step/step.ts';
+import { save } from '../step/save.ts';
+import { formatName, isCurrent } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerHost } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';
@@ -33,7 +36,7 @@ type InvokingActor = {
 };
 
 type Attempt = {
-  readonly order: AttemptOrder;
+  readonly order: Omit<AttemptOrder, 'row'>;
   readonly actor: InvokingActor;
   readonly source: Source;
   readonly traced: TracedAttempt | undefined;
@@ -55,6 +58,8 @@ export class Attempts {
   readonly #host: AttemptsHost;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #attempts = new Map<number, Attempt>();
+  /** Rows of earlier code as the current code would store them. Many attempts can start from one row. */
+  readonly #upgraded = new WeakMap<ActorRow, ActorRow>();
 
   constructor(host: AttemptsHost) {
     this.#host = host;
@@ -63,10 +68,10 @@ export class Attempts {
   /**
    * Tells an actor's running invocations about a committed step: subscribers get the new snapshots, and callback actors
    * get the events sent to them.
-   * @param keys the keys of the invocations that are still unfinished after the step
+   * @param isInvoking whether the actor still has unfinished invocations
    */
-  follow(name: string, keys: readonly string[], update: InvocationUpdate | undefined): void {
-    const { live = null, forCallbacks = [] } = update ?? {};
+  follow(name: string, isInvoking: boolean, update: InvocationUpdate | undefined): void {
+    const { live = null, forCallbacks = [], ended = [] } = update ?? {};
     const actor = this.#getActor(name);
     const onError = (error: unknown) =>
       this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
@@ -77,20 +82,20 @@ export class Attempts {
       else if (actor.early.has(key)) actor.early.get(key)?.push(event);
       else actor.early.set(key, [event]);
     }
-    for (const key of actor.early.keys()) if (!keys.includes(key)) actor.early.delete(key);
-    if (keys.length === 0) this.#actors.delete(name);
+    for (const key of ended) actor.early.delete(key);
+    if (!isInvoking) this.#actors.delete(name);
   }
 
-  start(order: AttemptOrder): void {
+  start({ row, ...order }: AttemptOrder): void {
     const { types, tracer } = this.#host;
-    const { id, name, row, child, invocation } = order;
+    const { id, name, child, invocation } = order;
     const actor = this.#getActor(name);
-    const source = types.findSource(name, row, child);
+    const source = types.findSource(name, ChildIndex.of(parseDetails(row, name)), child);
     const traced = tracer?.attempt(name, child.key, source.name, invocation);
     const attempt: Attempt = { order, actor, source, traced };
     this.#attempts.set(id, attempt);
     actor.running.set(child.key, attempt);
-    this.#call(attempt, () => this.#startWork(attempt));
+    this.#call(attempt, () => this.#startWork(attempt, row));
     for (const event of actor.early.get(child.key) ?? []) this.#forward(attempt, event);
     actor.early.delete(child.key);
   }
@@ -140,10 +145,10 @@ export class Attempts {
   }
 
   /**
-   * Starts an invocation's user code in a private in-memory copy of the actor. Each event that the invocation sends
-   * triggers a new step.
+   * Starts an invocation's user code in a private in-memory copy of the actor, which loads only what the invocation uses.
+   * Each event that the invocation sends triggers a new step.
    */
-  #startWork(attempt: Attempt): void {
+  #startWork(attempt: Attempt, row: ActorRow): void {
     const { order, actor, source, traced } = attempt;
     const { name, child } = order;
     const { types, timers } = this.#host;
@@ -158,18 +163,17 @@ export class Attempts {
     };
     const type = types.get(splitName(name)[0]) as ActorType;
     const live = new LiveActor(types, type, name, { ...context, sendLater });
+    let loaded: LiveChild | undefined;
     try {
-      load(live, order.row);
+      attach(live, this.#upgradeRow(type, name, row));
+      loaded = live.loadChild(child.key);
     } catch (error) {
       // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
       attempt.outcome = 'rejected';
       return this.#finish(attempt, { error });
     }
-    live.phase = 'ended';
-    const self = live.findActor(child.key);
-    const logic = self && live.children.get(self)?.logic;
-    if (self === undefined || logic === undefined)
-      return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
+    if (loaded === undefined) return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
+    const { actor: self, logic } = loaded;
     if (source.timeoutMs !== undefined) this.#limitTime(attempt, source.timeoutMs);
     attempt.work = types.environment.startWork({
       child,
@@ -190,6 +194,18 @@ export class Attempts {
     if (outcome !== undefined) return;
     const event = actor.progress.encode(emitted, this.#host.nowMs());
     if (event !== null) this.#host.report({ type: 'progress', id: order.id, event });
+  }
+
+  #upgradeRow(type: ActorType, name: string, row: ActorRow): ActorRow {
+    const { types, wallMs } = this.#host;
+    const known = this.#upgraded.get(row);
+    if (known !== undefined) return known;
+    if (isCurrent(types, name, row)) return row;
+    const live = new LiveActor(types, type, name, createIdleContext(wallMs()));
+    load(live, row);
+    const upgraded = save(live);
+    this.#upgraded.set(row, upgraded);
+    return upgraded;
   }
 
   #limitTime(attempt: Attempt, timeoutMs: number): void {

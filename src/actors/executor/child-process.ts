@@ -18,6 +18,7 @@ import {
   type ToExecutor,
   WATCHDOG_FD,
 } from './messages.ts';
+import type { Turn } from './protocol.ts';
 import type { LastWords } from './watchdog.ts';
 
 export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
@@ -43,6 +44,8 @@ export class ExecutorProcess implements Link {
   #running = IDLE;
   #allocating = IDLE;
   #isOutOfMemory = false;
+  /** The turns of the latest `run` command. Only one is unanswered at a time. */
+  #turns: readonly Turn[] = [];
   #hasEnded = false;
 
   constructor(settings: ExecutorSettings, listener: ProcessListener) {
@@ -80,6 +83,7 @@ export class ExecutorProcess implements Link {
   }
 
   send(commands: Parameters<Link['send']>[0]): void {
+    for (const command of commands) if (command.type === 'run') this.#turns = command.turns;
     this.post({ type: 'commands', commands: commands.map(encodeCommand) });
   }
 
@@ -116,7 +120,8 @@ export class ExecutorProcess implements Link {
 
   #receive(message: FromExecutor): void {
     if (this.#hasEnded) return;
-    if (message.type === 'reports') this.#listener.onReports(message.reports.map(decodeReport));
+    if (message.type === 'reports')
+      this.#listener.onReports(message.reports.map((report) => decodeReport(report, this.#turns)));
     else if (message.type === 'loaded') this.#listener.onLoad(message);
     else if (message.type === 'refused') {
       this.#ending = { reason: `${message.message}; ${message.hint}`, suspect: null, isCertain: true };

@@ -19,6 +19,8 @@ export class CommittedRefs {
   readonly #watchers = new Set<Watcher>();
   /** The in-memory actor that ran the latest committed step, or null until `advance` is first called. */
   #latest: LiveActor | null = null;
+  /** The copies of invocations that still read from their own rows, because there is no `#latest` yet. */
+  readonly #withRows: WeakRef<LiveActor>[] = [];
 
   /**
    * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
@@ -31,15 +33,19 @@ export class CommittedRefs {
     const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
     xstate.redirectSystem(live.root, listAll, refuse);
     self?.on('*', (event) => this.#emit(self.sessionId, event));
-    for (const actor of [live.root, ...live.children.keys()]) {
+    // An invocation can run for days, and must not keep an old row of its actor in memory.
+    if (this.#latest === null) this.#withRows.push(new WeakRef(live));
+    else if (live !== this.#latest) live.stored?.release();
+    live.forEachRef((actor) => {
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
         const latest = (this.#latest ?? live).findActor(key);
+        if (latest !== undefined && actor !== self) return xstate.snapshotOf(latest);
         const own = xstate.snapshotOf(actor);
         const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
         // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
         if (actor === self) return snapshot.status === 'active' && own.status !== 'active' ? own : snapshot;
-        return latest === undefined && own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
+        return own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
       };
       const getPersistedSnapshot = (options?: unknown) =>
         actor.logic.getPersistedSnapshot(getSnapshot() as never, options);
@@ -57,7 +63,7 @@ export class CommittedRefs {
         return this.#watch({ key, observer: { emit } });
       };
       Object.assign(actor, { getSnapshot, getPersistedSnapshot, subscribe, on, stop: refuse('stop') });
-    }
+    });
   }
 
   /**
@@ -67,6 +73,7 @@ export class CommittedRefs {
    */
   advance(live: LiveActor, onError: (error: unknown) => void): void {
     this.#latest = live;
+    for (const copy of this.#withRows.splice(0)) copy.deref()?.stored?.release();
     this.connect(live);
     if (this.#watchers.size === 0) return;
     const earlier = [...this.#watchers];

@@ -1,7 +1,8 @@
-import type { TextDelta } from '../../../machines/durable/changes.ts';
+import type { ActorRow, TextDelta } from '../../../machines/durable/changes.ts';
 import { decodeRow, type EncodedRow, encodeRow } from '../../../machines/durable/encoding.ts';
-import type { JsonText } from '../../../machines/json.ts';
-import type { Stepped } from '../step/result.ts';
+import { type JsonText, OMITTED } from '../../../machines/json.ts';
+import { joinPieces } from '../../protocol/delta.ts';
+import { type Stepped, writesOf } from '../step/result.ts';
 import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
 
 /**
@@ -21,6 +22,7 @@ type EncodedTurn = readonly [
   name: string,
   epoch: string,
   row: EncodedRow | null,
+  isInvoking: boolean,
   steps: readonly EncodedOrder[],
 ];
 /** Reports of other kinds than `stepped` are rare, and are sent as they are. */
@@ -28,6 +30,7 @@ type EncodedStepReport = StepReport | EncodedStepped;
 type EncodedStepped = readonly [
   timeMs: number,
   durationMs: number,
+  /** Each text that has a delta is empty. */
   row: EncodedRow,
   delta: readonly [view: TextDelta | null, details: TextDelta | null] | undefined,
   emitted: JsonText,
@@ -57,17 +60,28 @@ export function encodeReport(report: Report): EncodedReport {
   return { type: 'steps', turns: report.turns.map((steps) => steps.map(encodeStepReport)) };
 }
 
-export function decodeReport(report: EncodedReport): Report {
+/** @param turns those of the latest `run` command, whose rows the deltas refer to */
+export function decodeReport(report: EncodedReport, turns: readonly Turn[]): Report {
   if (report.type !== 'steps') return report;
-  return { type: 'steps', turns: report.turns.map((steps) => steps.map(decodeStepReport)) };
+  return { type: 'steps', turns: report.turns.map((steps, at) => decodeSteps(steps, turns[at] as Turn)) };
 }
 
-function encodeTurn({ name, epoch, row, steps }: Turn): EncodedTurn {
-  return [name, epoch, row && encodeRow(row), steps.map(encodeOrder)];
+function decodeSteps(steps: readonly EncodedStepReport[], { row }: Turn): readonly StepReport[] {
+  let before = row;
+  return steps.map((encoded) => {
+    const report = decodeStepReport(encoded, before);
+    const { row: after = before } = writesOf(report);
+    before = after;
+    return report;
+  });
 }
 
-function decodeTurn([name, epoch, row, steps]: EncodedTurn): Turn {
-  return { name, epoch, row: row && decodeRow(row), steps: steps.map(decodeOrder) };
+function encodeTurn({ name, epoch, row, isInvoking, steps }: Turn): EncodedTurn {
+  return [name, epoch, row && encodeRow(row), isInvoking, steps.map(encodeOrder)];
+}
+
+function decodeTurn([name, epoch, row, isInvoking, steps]: EncodedTurn): Turn {
+  return { name, epoch, row: row && decodeRow(row), isInvoking, steps: steps.map(decodeOrder) };
 }
 
 function encodeOrder({ id, cause, token, fault, startByMs }: StepOrder): EncodedOrder {
@@ -91,7 +105,11 @@ function encodeStepReport(report: StepReport): EncodedStepReport {
   return [
     timeMs,
     durationMs,
-    encodeRow(row),
+    encodeRow(
+      delta
+        ? { ...row, view: delta.view ? OMITTED : row.view, details: delta.details ? '' : row.details }
+        : row,
+    ),
     delta && [delta.view, delta.details],
     emitted,
     sent,
@@ -101,12 +119,12 @@ function encodeStepReport(report: StepReport): EncodedStepReport {
   ];
 }
 
-function decodeStepReport(encoded: EncodedStepReport): StepReport {
+function decodeStepReport(encoded: EncodedStepReport, before: ActorRow | null): StepReport {
   if ('kind' in encoded) return encoded;
   const [timeMs, durationMs, row, delta, emitted, sent, isIgnored, history, rare] = encoded;
   const report: StepReport = {
     kind: 'stepped',
-    row: decodeRow(row),
+    row: delta && before ? completeRow(decodeRow(row), before, ...delta) : decodeRow(row),
     emitted,
     sent,
     isIgnored,
@@ -116,4 +134,17 @@ function decodeStepReport(encoded: EncodedStepReport): StepReport {
   if (delta !== undefined) report.delta = { view: delta[0], details: delta[1] };
   if (history !== undefined) report.history = { cause: history[0], limit: history[1] };
   return Object.assign(report, rare);
+}
+
+function completeRow(
+  row: ActorRow,
+  before: ActorRow,
+  view: TextDelta | null,
+  details: TextDelta | null,
+): ActorRow {
+  return {
+    ...row,
+    view: view ? (joinPieces(before.view, view) as JsonText) : row.view,
+    details: details ? joinPieces(before.details, details) : row.details,
+  };
 }

@@ -2,6 +2,7 @@ import type { Task } from '../../../machines/durable/executor.machine.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
+import type { Account } from '../step/live-actor.ts';
 import type { Fault } from '../step/step.ts';
 import type { Report } from './protocol.ts';
 
@@ -35,6 +36,8 @@ export type Sandbox = {
   isolate(run: () => void): void;
   /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */
   as<T>(task: Task, call: () => T): T;
+  /** Charges the running task's time from now on to an account, and returns the previous one. A task begins as `user`. */
+  readonly chargeTo?: (account: Account) => Account;
 };
 
 /** A sandbox that enforces no deadline. It is used by the simulator, where steps take no time. */

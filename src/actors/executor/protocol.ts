@@ -46,6 +46,8 @@ export type Turn = {
   readonly name: string;
   readonly epoch: string;
   readonly row: ActorRow | null;
+  /** Whether the node knows the invocations in `row`. It does not until it has recovered the actor. */
+  readonly isInvoking: boolean;
   readonly steps: readonly StepOrder[];
 };
 
@@ -62,7 +64,7 @@ export type StepReport = StepResult & {
   history?: ActorChange['step'];
   /** The step's trigger as JSON, for the history checker. Set only in simulations and tests. */
   recordedCause?: string;
-  /** The logic name and retry options of each unfinished invocation, keyed by invocation key. */
+  /** The logic name and retry options of each invocation that the node may not know yet, by invocation key. */
   sources?: ReadonlyMap<string, Source>;
   /** Set if running invocations need this step's result. The executor keeps it until `follow` or `discard`. */
   isRetained?: true;
@@ -87,11 +89,11 @@ export type Command =
   | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
   /** Frees events of invocations in the executor, because their jobs have finished or were dropped. */
   | { readonly type: 'release'; readonly eventIds: readonly number[] }
-  /** Announces a commit of the actor. `keys` lists its unfinished invocations; `step` is the id of a retained step. */
+  /** Announces a commit of the actor. `isInvoking` if it still has invocations; `step` is the id of a retained step. */
   | {
       readonly type: 'follow';
       readonly name: string;
-      readonly keys: readonly string[];
+      readonly isInvoking: boolean;
       readonly step: number | null;
     }
   /** Frees the retained result of a step that will never be committed. */

@@ -3,7 +3,8 @@ import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { diffRows } from '../../protocol/delta.ts';
 import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import { listInvocations } from '../model/record.ts';
+import { ChildIndex } from '../model/details.ts';
+import { listInvocations, parseDetails } from '../model/record.ts';
 import { describeError, plainText } from '../model/values.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { createIdleContext, type StepContext } from '../step/live-actor.ts';
@@ -95,8 +96,8 @@ export class Runner {
     else this.#call(command);
   }
 
-  #follow({ name, keys, step: id }: Extract<Command, { type: 'follow' }>): void {
-    this.#attempts.follow(name, keys, id === null ? undefined : this.#retained.get(id));
+  #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
+    this.#attempts.follow(name, isInvoking, id === null ? undefined : this.#retained.get(id));
     if (id !== null) this.#retained.delete(id);
   }
 
@@ -144,7 +145,12 @@ export class Runner {
     this.#report({ type: 'steps', turns: reports });
   }
 
-  #runStep({ name, epoch }: Turn, row: ActorRow | null, order: StepOrder, showsEvents: boolean): StepReport {
+  #runStep(
+    { name, epoch, isInvoking }: Turn,
+    row: ActorRow | null,
+    order: StepOrder,
+    showsEvents: boolean,
+  ): StepReport {
     const { types, tracer, nowMs } = this.#host;
     const beganMs = nowMs();
     const context = this.#createContext(epoch, order.token);
@@ -167,14 +173,16 @@ export class Runner {
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
     const { event, forInvocations, ...plain } = result;
     const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
-    if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
     else if (result.kind === 'refused' && event !== undefined) report.event = { type: String(event.type) };
+    this.#host.sandbox.chargeTo?.('runtime');
+    if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     const { row: after = row } = writesOf(result);
     // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
-    if (after?.needsRecovery && cause.type !== 'index') report.sources = this.#findSources(name, after);
+    if (after?.needsRecovery && cause.type !== 'index')
+      report.sources = this.#findSources(name, isInvoking ? row : null, after);
     if (forInvocations !== undefined) {
       this.#retained.set(order.id, forInvocations);
       report.isRetained = true;
@@ -189,10 +197,17 @@ export class Runner {
     return { ...cause, event };
   }
 
-  #findSources(name: string, row: ActorRow): NonNullable<StepReport['sources']> {
+  /** Returns the sources of the invocations that `after` has, and `before` has not. */
+  #findSources(name: string, before: ActorRow | null, after: ActorRow): NonNullable<StepReport['sources']> {
+    const known = ChildIndex.of(before?.summary.status === 'active' ? parseDetails(before, name) : {});
+    const isSameCode = before !== null && parseDetails(before, name).code === this.#host.types.fingerprint;
+    const children = ChildIndex.of(parseDetails(after, name));
+    const invocations = listInvocations(after, name);
+    // New children are stored last. After a deploy, an old child may have become an invocation.
+    const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => known.get(key)) + 1 : 0;
     return new Map(
-      listInvocations(row).map((child) => {
-        const { retryIf: _, ...source } = this.#host.types.findSource(name, row, child);
+      invocations.slice(firstNew).map((child) => {
+        const { retryIf: _, ...source } = this.#host.types.findSource(name, children, child);
         return [child.key, source];
       }),
     );
@@ -200,7 +215,8 @@ export class Runner {
 
   #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
     const { sandbox, calls, types, wallMs } = this.#host;
-    const showActor = ({ name, row }: ShowCall) => show(types, name, row, createIdleContext(wallMs()));
+    const showActor = ({ name, row }: ShowCall) =>
+      show(types, name, row, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
     const validate = (call: ValidateCall) => validateField(types, call);
     const called = method === 'show' ? showActor : method === 'validate' ? validate : calls?.[method];
     const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
@@ -219,8 +235,16 @@ export class Runner {
   }
 
   #createContext(epoch: string, token: string): StepContext {
-    const { wallMs } = this.#host;
-    return { nowMs: wallMs(), wallMs, epoch, token, log: this.#log, sendLater: this.#sendLater };
+    const { wallMs, sandbox } = this.#host;
+    return {
+      nowMs: wallMs(),
+      wallMs,
+      epoch,
+      token,
+      chargeTo: sandbox.chargeTo,
+      log: this.#log,
+      sendLater: this.#sendLater,
+    };
   }
 
   readonly #log: StepContext['log'] = (name, text) => {

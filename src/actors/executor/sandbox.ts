@@ -9,7 +9,7 @@ import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node
 import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { builtModuleFile } from '../../host/package.ts';
 import type { Sandbox } from './ports.ts';
-import { TaskBoard } from './task-board.ts';
+import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
 
 /** The directory that contains this package's code: `dist/` or `src/`. */
@@ -17,6 +17,8 @@ const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(
   /(?<=[/\\]src)[/\\]actors[/\\]executor$/,
   '',
 );
+
+const RUNTIME_REASON = `loading it, saving it, or starting and stopping its children has taken more than ${RUNTIME_TIMEOUT_MS} ms; start fewer children per step, and check its getters and meta.classes for endless loops`;
 
 export type SandboxOptions = {
   readonly stepTimeoutMs: number;
@@ -116,11 +118,12 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       entry.run = null;
       if (ended?.errors.length) throw ended.errors[0];
       if (ended !== null) return null;
+      const { isRuntimeWork } = board;
       // The interruption has skipped the `finally` block in `as`, so do that cleanup here.
       blame.enterWith(undefined);
       board.endTask();
       onSwitch?.(null);
-      return { reason, stack: watchdog?.takeStack() };
+      return { reason: isRuntimeWork ? RUNTIME_REASON : reason, stack: watchdog?.takeStack() };
     },
     // Use a fresh `AsyncResource` per call, because `enterWith` and interruptions leave stale context on a resource.
     isolate: (run) => outsideOfRequests(() => new AsyncResource('actorum').runInAsyncScope(run)),
@@ -133,6 +136,11 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
         board.endTask();
         onSwitch?.(null);
       }
+    },
+    chargeTo(account) {
+      const before = board.isRuntimeWork ? 'runtime' : 'user';
+      board.isRuntimeWork = account === 'runtime';
+      return before;
     },
     close() {
       session.disconnect();

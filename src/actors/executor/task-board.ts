@@ -3,9 +3,13 @@ const STEP_TIMEOUT = 1;
 const LOOP_TURNS = 2;
 const LABEL_BYTES = 3;
 const HEAP_FULL = 4;
-const HEADER_BYTES = 20;
+const RUNTIME_WORK = 5;
+const HEADER_BYTES = 24;
 /** The space for the label of a task. It must fit an actor's name, and an actor id has at most 1 KiB. */
 const MAX_LABEL_BYTES = 4096;
+
+/** The least time that a step gets for the runtime's work. A limit is needed because getters and codecs run there. */
+export const RUNTIME_TIMEOUT_MS = 10_000;
 
 /** Shared memory in which the main thread records its task. The watchdog can read it while that thread hangs. */
 export class TaskBoard {
@@ -32,6 +36,16 @@ export class TaskBoard {
 
   endTask(): void {
     Atomics.store(this.#numbers, TASK_NUMBER, 0);
+    this.isRuntimeWork = false;
+  }
+
+  /** Whether the running task is loading or saving its actor. That time does not count against its deadline. */
+  get isRuntimeWork(): boolean {
+    return Atomics.load(this.#numbers, RUNTIME_WORK) === 1;
+  }
+
+  set isRuntimeWork(isRuntimeWork: boolean) {
+    Atomics.store(this.#numbers, RUNTIME_WORK, Number(isRuntimeWork));
   }
 
   /** The time limit of the running task; 0 if it must not be interrupted. */

@@ -3,7 +3,7 @@ import { Session } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { type MessagePort, workerData } from 'node:worker_threads';
 import { monotonicMs, sleep } from '../../host/clock.ts';
-import { TaskBoard } from './task-board.ts';
+import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 
 /**
  * The start-up data of the watchdog thread. The watchdog interrupts steps that pass their deadline. In an executor
@@ -45,8 +45,8 @@ const board = new TaskBoard(memory);
 const pings = supervision && new Socket({ fd: supervision.pingsFd });
 const answers = supervision && new Socket({ fd: supervision.answersFd });
 
-/** The running step, and how long it has run. */
-let step = { number: 0, ms: 0 };
+/** The running step, and how long user code and the runtime have worked in it. */
+let step = { number: 0, userMs: 0, runtimeMs: 0 };
 /** How long each task has blocked the main thread in the current event loop iteration, keyed by task label. */
 const held = new Map<string, number>();
 /** The label of the task that the watchdog saw running most recently. */
@@ -84,7 +84,7 @@ async function debug(onStack?: (stack: string) => boolean): Promise<void> {
     await session.post('Debugger.enable');
     isAttaching = false;
     if (isPaused) {
-      step.ms = 0;
+      step = { ...step, userMs: 0, runtimeMs: 0 };
       held.clear();
     } else if (onStack !== undefined) {
       await session.post('Debugger.pause');
@@ -115,12 +115,14 @@ function passesHalf(ms: number, elapsedMs: number, limitMs: number): boolean {
 }
 
 function watchStep(elapsedMs: number): void {
-  const { taskNumber: number, stepTimeoutMs } = board;
-  if (number !== step.number) step = { number, ms: 0 };
+  const { taskNumber: number, stepTimeoutMs, isRuntimeWork } = board;
+  if (number !== step.number) step = { number, userMs: 0, runtimeMs: 0 };
   if (number === 0 || stepTimeoutMs === 0) return;
-  step.ms += elapsedMs;
-  if (step.ms < stepTimeoutMs) {
-    if (passesHalf(step.ms, elapsedMs, stepTimeoutMs)) void debug();
+  const account = isRuntimeWork ? 'runtimeMs' : 'userMs';
+  const limitMs = isRuntimeWork ? Math.max(RUNTIME_TIMEOUT_MS, stepTimeoutMs) : stepTimeoutMs;
+  step[account] += elapsedMs;
+  if (step[account] < limitMs) {
+    if (passesHalf(step[account], elapsedMs, limitMs)) void debug();
     return;
   }
   // Interrupting the step would fail it. Let it run again in a new process, which has free memory.
@@ -138,6 +140,8 @@ function watchThread(elapsedMs: number, timeoutMs: number): void {
   if (board.loopTurns !== loopTurns) held.clear();
   loopTurns = board.loopTurns;
   if (loopTurns === 0) return;
+  // `watchStep` limits the runtime's work within a step.
+  if (board.isRuntimeWork && board.stepTimeoutMs > 0 && step.runtimeMs < RUNTIME_TIMEOUT_MS) return;
   const { label } = board;
   const addedMs = elapsedMs + takeGap(label);
   const ms = (held.get(label) ?? 0) + addedMs;

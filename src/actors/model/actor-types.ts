@@ -1,5 +1,4 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
 import { RETENTION_MS } from '../../protocol/idempotency.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
@@ -7,10 +6,11 @@ import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 import { describeSpawns, describeState } from './declarations.ts';
+import type { ChildIndex } from './details.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
 import { type Indexes, type IndexFunction, readIndexes } from './indexes.ts';
 import { buildChain, type Chain, isLater, type Migrate } from './migration.ts';
-import { type ChildRecord, nameOf, parseDetails, splitName } from './record.ts';
+import { type ChildRecord, nameOf, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
 import { checkSources, type Source, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
@@ -140,6 +140,7 @@ export class ActorTypes {
   readonly fingerprint: number;
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
+  readonly #inlineLogics = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyActorLogic>>();
 
   /**
    * @param machines the machines to register. Machines with the same name are treated as versions of one actor type
@@ -212,13 +213,12 @@ export class ActorTypes {
    * Returns the `Source` (logic name and retry options) for a stored invocation. If the current machine no longer
    * defines that logic, the result has no options set.
    */
-  findSource(actor: string, row: ActorRow, child: ChildRecord): Source {
+  findSource(actor: string, children: ChildIndex, child: ChildRecord): Source {
     const kind = child.invocation?.kind;
     const [type] = splitName(actor);
     const root = this.get(type)?.machine;
-    const records = child.parent === undefined ? [] : (parseDetails(row).children ?? []);
     const machineAbove = ({ parent }: ChildRecord): AnyStateMachine | undefined => {
-      const record = records.find(({ key }) => key === parent);
+      const record = parent === undefined ? undefined : children.get(parent);
       const above = record === undefined ? undefined : machineAbove(record);
       return (record && above && machineOf(this.findLogic(above, record.src))) ?? above ?? root;
     };
@@ -250,13 +250,17 @@ export class ActorTypes {
    * logic passed to `spawnChild`.
    */
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
+    const cached = this.#inlineLogics.get(parent);
+    if (cached !== undefined) return cached;
     const known = this.#listKnownMachines();
     const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
-    return new Map([
+    const logics = new Map<string, AnyActorLogic>([
       ...this.all.map(({ name, exported }) => [`${INLINE}type ${name}`, exported] as const),
       ...unique.map((machine) => [`${INLINE}machine ${machine.id}`, machine] as const),
       ...listSpawnedLogics(parent).map(([location, logic]) => [INLINE_SPAWN + location, logic] as const),
     ]);
+    this.#inlineLogics.set(parent, logics);
+    return logics;
   }
 
   #listKnownMachines(): readonly AnyStateMachine[] {

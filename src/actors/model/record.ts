@@ -1,11 +1,14 @@
+import type { AnyEventObject } from 'xstate';
 import type { ActorRow, ActorSummary } from '../../../machines/durable/changes.ts';
 import type { Resting } from '../../../machines/durable/durable-actor.machine.ts';
 import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorView } from '../../../machines/operations.ts';
 import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
 import { storageFault } from '../../protocol/values.ts';
+import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
-import { decodePlain } from './values.ts';
+import { type Patches, type Path, reviveDates, setAt } from './patches.ts';
+import { type Codec, decodePlain, type Refs } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
@@ -18,13 +21,11 @@ export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
 /** The fields that are stored for every machine (root or child), in addition to its state value and context. */
 export type MachineRecord = {
   /** The machine's `version`. Omitted if the machine has none. */
-  readonly version?: string;
+  readonly version?: string | undefined;
   /** Maps the id of each history state to the ids of the states that it restores. */
-  readonly history?: { readonly [id: string]: readonly string[] };
+  readonly history?: { readonly [id: string]: readonly string[] } | undefined;
   /** The ids of the active states, in order of entry. Stored only if that order affects behavior. */
-  readonly order?: readonly string[];
-  /** Describes the `after`s and `invoke`s of the active states, for matching after a deploy. Omitted if none runs. */
-  readonly declared?: readonly Declaration[] | undefined;
+  readonly order?: readonly string[] | undefined;
 };
 
 /** Describes a place in a machine that starts a timer or child: an `after`, an `invoke`, or an inline `spawnChild`. */
@@ -60,22 +61,43 @@ export type ChildRecord = MachineRecord & {
   readonly key: string;
   readonly id: string;
   /** The parent's key. Omitted if the parent is the top-level actor. */
-  readonly parent?: string;
+  readonly parent?: string | undefined;
   /** The property name of this child in its parent's `snapshot.children`. Omitted if the parent no longer lists it. */
-  readonly slot?: string;
+  readonly slot?: string | undefined;
   /** The name used to look up the child's actor logic. See `ActorTypes.findLogic`. */
   readonly src: string;
-  readonly systemId?: string;
-  /** Set if the child was started by a state's `invoke` rather than spawned. */
-  readonly isInvoked?: true;
-  /** Set if the child reports every new snapshot to its parent (XState's `syncSnapshot`). */
-  readonly isSynced?: true;
-  /** Set if the child has terminated and no longer accepts events. */
-  readonly hasEnded?: true;
+  readonly systemId?: string | undefined;
+  /** Whether the child was started by a state's `invoke` rather than spawned. */
+  readonly isInvoked: boolean;
+  /** Whether the child reports every new snapshot to its parent (XState's `syncSnapshot`). */
+  readonly isSynced: boolean;
+  /** Whether the child has terminated and no longer accepts events. */
+  readonly hasEnded: boolean;
   /** The child's state value. Present only if the child is a state machine. */
-  readonly value?: Json;
-  readonly invocation?: Invocation;
+  readonly value?: Json | undefined;
+  /** The key of the machine's declarations in `Details.declarations`. */
+  readonly declared?: number | undefined;
+  readonly invocation?: Invocation | undefined;
+  /** The child's `ChildData`, encoded by `values.ts`. */
+  readonly data: string;
+  /** The keys of the children that `data` refers to. A finished child is stored for as long as it has a ref. */
+  readonly refs?: readonly string[] | undefined;
 };
+
+/** The application data of a child: the fields of its snapshot, such as `context`, `input` and `output`. */
+export type ChildData = {
+  readonly status: string;
+  readonly $events?: DelayedEvents | undefined;
+  /** The fields that could not be stored, each with the reason. */
+  readonly $lost?: { readonly [field: string]: string };
+  readonly [field: string]: unknown;
+};
+
+/**
+ * The events of the timers that one machine has set, by timer key. They are encoded together with its context, so they
+ * can share objects with it. An event that consists of its type is left out.
+ */
+export type DelayedEvents = { [key: string]: AnyEventObject };
 
 /** The stored progress of an unfinished invocation, that is, an invoked promise, callback or observable. */
 export type Invocation = {
@@ -103,18 +125,20 @@ export type Invocation = {
   readonly traceparent?: string | undefined;
 };
 
-/** The stored form of a timer (a delayed event). The event payload is stored separately, in `Details.data`. */
+/** The stored form of a timer (a delayed event). See `DelayedEvents` for the payload. */
 export type TimerRecord = {
   /** Identifies the timer. Unique within one actor. */
   readonly key: string;
   /** The id that the machine passes to `cancel` to cancel this timer. */
-  readonly id?: string;
+  readonly id?: string | undefined;
+  /** The type of the event. Omitted if it equals `id`, as for an `after`. */
+  readonly type?: string | undefined;
   /** The time at which the timer fires, in Unix milliseconds. */
   readonly dueMs: number;
   /** The key of the child that set the timer. Omitted if the top-level actor set it. */
-  readonly from?: string;
+  readonly from?: string | undefined;
   /** The address of the actor that receives the event. Omitted if the sender scheduled the event for itself. */
-  readonly to?: readonly string[];
+  readonly to?: readonly string[] | undefined;
   /**
    * Set if a newer timer has reused this timer's id. As in XState, both fire, but only the newer one can be cancelled.
    */
@@ -126,40 +150,88 @@ export type TimerRecord = {
  */
 export type Details = MachineRecord & {
   /** A hash of the machines that stored this row (`ActorTypes.fingerprint`). Omitted without timers or children. */
-  readonly code?: number;
-  readonly children?: readonly ChildRecord[];
+  readonly code?: number | undefined;
+  /** Describes the `after`s and `invoke`s of the active states, for matching after a deploy. Omitted if none runs. */
+  readonly declared?: readonly Declaration[] | undefined;
+  /** The same for child machines, each list with its hash. All children in one state share an entry. */
+  readonly declarations?: readonly (readonly [key: number, declared: readonly Declaration[]])[] | undefined;
+  readonly children?: readonly ChildRecord[] | undefined;
   /** The pending timers, sorted by due time. */
-  readonly timers?: readonly TimerRecord[];
+  readonly timers?: readonly TimerRecord[] | undefined;
   /** The number of children spawned without an explicit id. Used to generate their ids. */
-  readonly spawned?: number;
+  readonly spawned?: number | undefined;
   /** The reason for the suspension, if the actor was suspended after an error. */
   readonly suspended?: string;
   /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /**
-   * The actor's `Data`, encoded as a string. If the actor's context is plain JSON, it is left out of this string,
-   * because `ActorRow.view` already contains it.
-   */
-  readonly data?: string;
+  /** What the view and `events` lack to restore the `RootData` exactly. */
+  readonly patches?: Patches | undefined;
+  /** The plain JSON of the root's `DelayedEvents`. */
+  readonly events?: string | undefined;
 };
 
-/** The application data of an actor. It is encoded as a whole so that shared references survive a round trip. */
-export type Data = {
-  context?: unknown;
-  output?: unknown;
-  /** The snapshot of each child, minus the fields that are stored in its `ChildRecord`. */
-  children?: { [field: string]: unknown }[];
-  /** The event that each timer will send, in the same order as `Details.timers`. */
-  events?: unknown[];
-};
+/** The state and the application data of a top-level actor. */
+export type RootData = ChildData & { readonly value: Json; readonly status: ActorView['status'] };
+
+/**
+ * Encodes the `RootData` of an actor. The context and the output are stored once, as the JSON that clients see.
+ * @throws Unstorable if a value cannot be serialized
+ */
+export function encodeView(
+  codec: Codec,
+  { value, status, context, output }: ChildData,
+  events: DelayedEvents | undefined,
+  pathOf: (path: string) => string,
+  refs?: Refs,
+): Pick<ActorRow, 'view'> & Pick<Details, 'patches' | 'events'> {
+  const data = { context: context ?? null, output: output ?? null, $events: events ?? null };
+  const { plain, patches = {}, copies } = codec.split(data, pathOf, refs);
+  const isShown = (path: Path) => path[0] !== '$events';
+  // Record in `$types` that the output is really null, because a missing output is also written as null.
+  const types: Types = output === null ? [['null', 'output']] : [];
+  const hiddenDates: Path[] = [];
+  for (const path of patches.dates ?? []) {
+    if (isShown(path)) types.push(['Date', ...path]);
+    else hiddenDates.push(path);
+  }
+  for (const [, path] of patches.unset ?? []) if (isShown(path)) types.push(['undefined', ...path]);
+  for (const [position, path] of (patches.others?.paths ?? []).entries())
+    if (isShown(path)) setAt(plain, path, JSON.parse(plainText(copies[position], types, path)));
+  const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
+  return {
+    view: withTypes(viewText(value, status, plain.context, plain.output), types),
+    patches: dates || patches.unset || patches.refs || patches.others ? { ...patches, dates } : undefined,
+    events: events && JSON.stringify(plain.$events),
+  };
+}
+
+/**
+ * Decodes what `encodeView` has encoded.
+ * @throws Error if the actor holds an instance of an unregistered class
+ */
+export function decodeView(codec: Codec, view: JsonText, { patches, events }: Details, refs: Refs): RootData {
+  const { value, status, context, output, $types = [] } = JSON.parse(view) as RootData & { $types?: Types };
+  // The output of a suspended actor is the reason for the suspension.
+  const hasOutput = status !== 'error' && (output !== null || $types[0]?.[0] === 'null');
+  const $events = events === undefined ? undefined : JSON.parse(events);
+  const data = { value, status, context, output: hasOutput ? output : undefined, $events };
+  reviveDates(data, $types);
+  if (patches !== undefined) codec.patch(data, patches, refs);
+  return data;
+}
 
 export function parseView(row: ActorRow): ActorView {
   return JSON.parse(withoutTypes(row.view)) as ActorView;
 }
 
-export function parseDetails(row: ActorRow): Details {
-  return row.details === '' ? {} : (JSON.parse(row.details) as Details);
+/** @param name the actor's name. With it, only the children that have changed since the last call are parsed */
+export function parseDetails(row: ActorRow, name?: string): Details {
+  return decodeDetails(row.details, name);
+}
+
+export function eventTypeOf({ type, id = '' }: TimerRecord): string {
+  return type ?? id;
 }
 
 /** Returns an actor's state value without parsing its context. Parallel states are sorted by name. */
@@ -174,14 +246,14 @@ type RowParts = Pick<ActorRow, 'view'> & Pick<ActorSummary, 'value' | 'status'> 
 export function buildRow(
   { view, value, status, fields = {}, stamp = '' }: RowParts,
   details: Details,
+  name?: string,
 ): ActorRow {
   const { version = '', suspended, isPaused } = details;
   const { timers = [], children = [] } = suspended === undefined && !isPaused ? details : {};
   const isRetrying = children.some(({ invocation }) => (invocation?.failures ?? 0) > 0);
-  const text = JSON.stringify(details);
   return {
     view,
-    details: text === '{}' ? '' : text,
+    details: encodeDetails(details, name),
     dueMs: timers[0]?.dueMs ?? null,
     needsRecovery: suspended !== undefined || children.some(({ invocation }) => invocation !== undefined),
     summary: { value, status, version, stamp, isRetrying },
@@ -190,8 +262,8 @@ export function buildRow(
 }
 
 /** Returns a copy of the row in which the given details are replaced. */
-export function withDetails(row: ActorRow, changes: Details): ActorRow {
-  return buildRow({ ...row, ...row.summary }, { ...parseDetails(row), ...changes });
+export function withDetails(row: ActorRow, changes: Details, name?: string): ActorRow {
+  return buildRow({ ...row, ...row.summary }, { ...parseDetails(row, name), ...changes }, name);
 }
 
 /** Serializes what clients see of an actor. The context comes after the state, so that streams need not parse it. */
@@ -222,26 +294,20 @@ export function pausedRow(row: ActorRow): ActorRow {
  * @param sinceMs the time at which the actor entered its current state, or 0 if unknown
  */
 export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): JsonText {
-  const {
-    version = null,
-    timers = [],
-    children = [],
-    suspended,
-    stack = null,
-    data = '',
-  } = parseDetails(row);
-  // Read the timer events only if the data is plain JSON. Decoding any other format could run user code.
-  const events = timers.length > 0 && data.startsWith('{') ? (JSON.parse(data) as Data).events : [];
-  const contexts = children.some(({ value }) => value !== undefined) ? decodeChildContexts(data) : [];
-  const idOf = (key?: string) => children.find((child) => child.key === key)?.id;
+  const details = parseDetails(row);
+  const { version = null, timers = [], children = [], suspended, stack = null } = details;
+  const machines = children.filter(({ value }) => value !== undefined);
+  const contexts = decodeChildContexts(machines);
+  const index = ChildIndex.of(details);
+  const idOf = (key?: string) => (key === undefined ? undefined : index.get(key)?.id);
   return toJson({
     version,
     since: sinceMs || null,
-    timers: timers.map(({ key, id, dueMs, from }, position) => ({
-      key,
-      event: (events?.[position] as { type?: string } | undefined)?.type ?? id ?? null,
-      due: dueMs,
-      child: idOf(from),
+    timers: timers.map((timer) => ({
+      key: timer.key,
+      event: eventTypeOf(timer),
+      due: timer.dueMs,
+      child: idOf(timer.from),
     })),
     invocations: children.flatMap(({ id, src, key, invocation }) => {
       if (invocation === undefined) return [];
@@ -249,11 +315,14 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
       const ageMs = Math.max(0, Math.round(nowMs - since));
       return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
     }),
-    children: children.flatMap(({ id, src, value, parent, hasEnded = false }, position) =>
-      value === undefined
-        ? []
-        : { id, src, value, context: contexts[position], parent: idOf(parent), ended: hasEnded },
-    ),
+    children: machines.map(({ id, src, value, parent, hasEnded }, position) => ({
+      id,
+      src,
+      value,
+      context: contexts[position],
+      parent: idOf(parent),
+      ended: hasEnded,
+    })),
     error: row.summary.status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
   });
 }
@@ -265,10 +334,11 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
 const MAX_SHOWN = 100_000;
 
 /** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
-function decodeChildContexts(data: string): readonly Json[] {
+function decodeChildContexts(machines: readonly ChildRecord[]): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
-  for (const { context = null } of (decodePlain(data) as Data | undefined)?.children ?? []) {
+  for (const { data } of machines) {
+    const context = (decodePlain(data) as ChildData | undefined)?.context ?? null;
     size += measure(context, MAX_SHOWN - size);
     if (size > MAX_SHOWN) return contexts;
     contexts.push(JSON.parse(plainText(context)));
@@ -317,9 +387,12 @@ export function restingStateOf(row: ActorRow | null): Resting {
 }
 
 /** Returns the actor's invocations that should be running. A suspended or paused actor has none. */
-export function listInvocations(row: ActorRow | null): readonly (ChildRecord & { invocation: Invocation })[] {
+export function listInvocations(
+  row: ActorRow | null,
+  name?: string,
+): readonly (ChildRecord & { invocation: Invocation })[] {
   if (row === null || !row.needsRecovery) return [];
-  const { children = [], suspended } = parseDetails(row);
+  const { children = [], suspended } = parseDetails(row, name);
   return suspended === undefined
     ? (children.filter(({ invocation }) => invocation !== undefined) as never)
     : [];

@@ -1,12 +1,12 @@
 import { DevalueError, parse, stringify } from 'devalue';
-import type { Json } from '../../../machines/json.ts';
 import { plainText } from '../../protocol/rich-json.ts';
 import { define, replaceObjects } from '../../util/containers.ts';
 import { UsageError } from '../../util/usage.ts';
 import { hideCredentials, isError, isRejection, markRejection, selectFields } from './error-fields.ts';
+import { applyPatches, formatPath, type Patches, Splitter } from './patches.ts';
 import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
 
-/** This file serializes application values. It uses JSON when that is lossless, and the devalue library otherwise. */
+/** This file serializes application values: as JSON with patches (see `patches.ts`), and with devalue where needed. */
 
 export { plainText };
 
@@ -50,7 +50,17 @@ export function refusing(create: () => Error): () => never {
   };
 }
 
-/** The prefix that marks a string as encoded with devalue rather than JSON. */
+/** An object as plain JSON, and what is needed to restore it. */
+export type Split = {
+  /** It shares its unchanged parts with the given object. */
+  readonly plain: Fields;
+  /** Undefined if the JSON is exact. */
+  readonly patches: Patches | undefined;
+  /** The values of `patches.others` as they will be restored. An error, for example, has lost its credentials. */
+  readonly copies: readonly unknown[];
+};
+
+/** The prefix of an encoded value that has patches. It is followed by the JSON of `[plain, patches]`. */
 const RICH = '#';
 const ERRORS = {
   Error,
@@ -120,29 +130,68 @@ export class Codec {
    * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
   encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
-    return isJson(value) ? JSON.stringify(value) : this.store(value, pathOf, refs).text;
+    const { plain, patches } = this.split({ 0: value }, (path) => pathOf(path.slice('[0]'.length)), refs);
+    return patches === undefined ? JSON.stringify(value) : RICH + JSON.stringify([plain[0], patches]);
   }
 
   /**
-   * Like `encode`, but also decodes the result and returns that copy. A value that cannot be decoded therefore fails
-   * now, and is never stored.
+   * Deserializes a string produced by `encode`.
+   * @throws Error if it contains an instance of an unregistered class
    */
-  store<T>(
-    value: T,
-    pathOf: (path: string) => string,
-    refs?: Refs,
-  ): { readonly text: string; readonly copy: T } {
-    const text = this.#stringify(value, pathOf, refs);
+  decode(text: string, refs?: Refs): unknown {
+    return decodeWith(text, (root, patches) => this.patch(root, patches, refs));
+  }
+
+  /**
+   * Splits the fields of a new object into plain JSON and patches. Values that need devalue are also decoded, so that
+   * nothing is stored that cannot be read.
+   * @throws Unstorable see `encode`
+   */
+  split(fields: Fields, pathOf: (path: string) => string, refs?: Refs, shared?: ReadonlySet<object>): Split {
+    const splitter = new Splitter(refs && ((one) => refs.addressOf(one)), shared);
+    const plain = splitter.split(fields) as Fields;
+    const { dates, unset, others, seen } = splitter;
+    if (plain === fields && unset.length === 0) return { plain, patches: undefined, copies: [] };
+    const patches = {
+      dates: unlessEmpty(dates),
+      unset: unlessEmpty(unset),
+      refs: unlessEmpty(splitter.refs),
+    };
+    if (others.length === 0) return { plain, patches, copies: [] };
+
+    const paths = others.map(({ path }) => path);
+    const expand = (path: string) => path.replace(/^\[(\d+)\]/, (_, at) => formatPath(paths[at] ?? []));
+    const visited = new Set<object>();
+    const text = this.#stringify(
+      others.map(({ value }) => value),
+      (path) => pathOf(expand(path)),
+      refs,
+      visited,
+    );
+    // An object that is both in the JSON and among the other values would become two. Leave it to devalue everywhere.
+    if (shared === undefined && [...visited].some((one) => seen.has(one)))
+      return this.split(fields, pathOf, refs, visited);
     try {
-      return { text, copy: this.decode(text, refs) as T };
+      return { plain, patches: { ...patches, others: { paths, text } }, copies: this.#parse(text, refs) };
     } catch (error) {
       throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
     }
   }
 
+  /**
+   * Restores the object that `split` has got, by changing its parsed JSON in place.
+   * @throws Error if it contains an instance of an unregistered class
+   */
+  patch(plain: object, patches: Patches, refs?: Refs): void {
+    applyPatches(plain, patches, {
+      refOf: (address) => refs?.refOf(address),
+      parseOthers: (text) => this.#parse(text, refs),
+    });
+  }
+
   canStore(value: unknown, refs?: Refs): boolean {
     try {
-      this.store(value, String, refs);
+      this.split({ value }, String, refs);
       return true;
     } catch {
       return false;
@@ -158,35 +207,38 @@ export class Codec {
   /** Replaces each error inside a value with a copy that has no credentials. */
   cleanErrors<T>(value: T, refs?: Refs): T {
     return replaceObjects(value, (one) =>
-      isError(one) || isRejection(one) ? this.store(one, String, refs).copy : one,
+      isError(one) || isRejection(one) ? this.split({ one }, String, refs).copies[0] : one,
     );
   }
 
-  #stringify(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
+  /** @param visited gets every object within the values */
+  #stringify(
+    values: readonly unknown[],
+    pathOf: (path: string) => string,
+    refs: Refs | undefined,
+    visited: Set<object>,
+  ): string {
     const objects = (reduce: (one: object) => unknown) => (one: unknown) =>
       typeof one === 'object' && one !== null && reduce(one);
     try {
-      const text = stringify(value, {
-        Ref: objects((one) => refs?.addressOf(one)),
+      return stringify(values, {
+        Ref: objects((one) => {
+          visited.add(one);
+          return refs?.addressOf(one);
+        }),
         Instance: objects((one) => this.#reduce(one, refs)),
         Temporal: objects((one) => this.#reduceTemporal(one)),
         Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
         Entries: objects((one) => this.#reduceEntries(one, refs)),
         Refused: objects(checkContainer),
       });
-      return RICH + text;
     } catch (error) {
       if (!(error instanceof DevalueError)) throw error;
       throw new Unstorable(`${pathOf(error.path)} cannot be stored: ${explainRefusal(error.value)}`);
     }
   }
 
-  /**
-   * Deserializes a string produced by `encode`.
-   * @throws Error if it contains an instance of an unregistered class
-   */
-  decode(text: string, refs?: Refs): unknown {
-    if (!text.startsWith(RICH)) return JSON.parse(text);
+  #parse(text: string, refs?: Refs): readonly unknown[] {
     // With circular references, an object is created before all its fields have been decoded. Remember each object, so
     // that its fields can be assigned again once decoding has finished.
     const revived = new Map<object, { readonly object: object; fill(): void }>();
@@ -200,7 +252,7 @@ export class Codec {
         fill(object, data);
         return object;
       };
-    const value = parse(text.slice(RICH.length), {
+    const values = parse(text, {
       Ref: (address) => refs?.refOf(address),
       Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
       Temporal: (stored) => this.#temporal.decode(stored),
@@ -213,7 +265,7 @@ export class Codec {
       ),
     });
     for (const { fill } of revived.values()) fill();
-    return value;
+    return values;
   }
 
   /** Returns the serializable fields of an error or an instance of a registered class, or null for any other object. */
@@ -285,18 +337,33 @@ export class Codec {
  * @returns undefined if the text cannot be decoded this way
  */
 export function decodePlain(text: string): unknown {
-  if (!text.startsWith(RICH)) return JSON.parse(text);
-  try {
-    return parse(text.slice(RICH.length), {
-      Ref: (address) => address,
+  const refOf = (address: readonly string[]) => address;
+  const parseOthers = (others: string) =>
+    parse(others, {
+      Ref: refOf,
       Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
       Temporal: ([, text]) => text,
       Buffer: ([base64]) => base64,
       Entries: Object.fromEntries,
     });
+  try {
+    return decodeWith(text, (root, patches) => applyPatches(root, patches, { refOf, parseOthers }));
   } catch {
     return undefined;
   }
+}
+
+function decodeWith(text: string, patch: (root: object, patches: Patches) => void): unknown {
+  if (!text.startsWith(RICH)) return JSON.parse(text);
+  const [plain, patches] = JSON.parse(text.slice(RICH.length)) as [unknown, Patches];
+  // Here, null stands for a value that a patch supplies.
+  const root: Fields = plain === null ? {} : { 0: plain };
+  patch(root, patches);
+  return root[0];
+}
+
+function unlessEmpty<T>(list: readonly T[]): readonly T[] | undefined {
+  return list.length === 0 ? undefined : list;
 }
 
 function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
@@ -344,27 +411,6 @@ function isPlain(value: object): boolean {
 
 function isBuffer(value: object): value is Buffer {
   return typeof Buffer === 'function' && Buffer.isBuffer(value);
-}
-
-/**
- * Reports whether a value survives a JSON round trip unchanged. A value that references the same object twice does not,
- * because JSON would turn that object into two independent copies.
- */
-export function isJson(value: unknown, seen: Set<object> = new Set()): value is Json {
-  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
-  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean';
-  if (value === null) return true;
-  if (seen.has(value)) return false;
-  seen.add(value);
-  const names = Object.keys(value);
-  if (Array.isArray(value)) {
-    if (Object.getPrototypeOf(value) !== Array.prototype || names.length !== value.length) return false;
-    for (const item of value) if (!isJson(item, seen)) return false;
-    return true;
-  }
-  if (!isPlain(value) || isRejection(value) || Object.getOwnPropertySymbols(value).length > 0) return false;
-  for (const name of names) if (!isJson((value as Fields)[name], seen)) return false;
-  return true;
 }
 
 /** Returns a message for any thrown value, even one that is not an `Error`. Credentials in it are hidden. */

@@ -6,6 +6,7 @@ import {
   type AnyStateMachine,
   type AnyStateNode,
   createActor,
+  Actor as XStateActor,
 } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
@@ -18,7 +19,12 @@ import type { InvocationKind, MachineRecord } from './record.ts';
 
 /** The snapshot of any kind of XState actor. */
 export type Snapshot = { readonly status: string; [field: string]: unknown };
+/** A machine's `snapshot.children`. */
+export type Slots = { [slot: string]: Actor | undefined };
 type Scope = {
+  self: Actor;
+  defer(run: () => void): void;
+  stopChild(child: Actor): void;
   id: string;
   sessionId: string;
   actionExecutor(action: { readonly type: string }): void;
@@ -34,17 +40,22 @@ export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
   getSnapshot(): Snapshot;
   readonly system: System;
   readonly options: { id?: string; input?: unknown };
+  ref: Actor;
+  readonly mailbox: { _process(event: AnyEventObject): void };
   readonly _parent: Actor | undefined;
   readonly _actorScope: Scope;
   _snapshot: Snapshot;
   _syncSnapshot: boolean | undefined;
   _processingStatus: number;
   _send(event: AnyEventObject): void;
+  _process(event: AnyEventObject): void;
+  _stop(): void;
 };
 
 type Inspected = {
   readonly type: string;
   readonly actorRef: Actor;
+  readonly snapshot?: Snapshot;
   readonly action?: { readonly type: string; readonly params?: { readonly to?: unknown } };
   readonly _transitions?: readonly { readonly target?: unknown; readonly actions: readonly unknown[] }[];
 };
@@ -58,6 +69,8 @@ export type SystemHost = {
    * @param isTaken whether the microstep took a transition that has a target or an action
    */
   onMicrostep(actor: Actor, isTaken: boolean): void;
+  /** Called for each `stopChild` action, including those with which XState ends invocations. */
+  onStopChild(): void;
   /** Called when an actor has resolved the target of a `sendTo` action. */
   onSendTo(actor: Actor, to: unknown): void;
   /** Replaces actor refs in `value` that belong to other in-memory copies of the actor with this copy's refs. */
@@ -80,6 +93,8 @@ type System = {
   getAll(): { readonly [systemId: string]: unknown };
   /** XState's original `getAll`, saved here because `redirectSystem` overrides `getAll`. */
   getOwn: System['getAll'];
+  /** XState's original `get`. */
+  findOwn: System['get'];
   _set(systemId: string, actor: Actor): void;
   _relay: SystemHost['relay'];
   _sendInspectionEvent(event: Inspected): void;
@@ -105,16 +120,19 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
   const replaced: Partial<System> = {
     host,
     getOwn: system.getAll,
+    findOwn: get,
     get: (systemId) => get(systemId) ?? host.find(systemId),
     _relay: (source, target, event) => host.relay(source, target, event),
-    _sendInspectionEvent({ type, actorRef, action, _transitions = [] }) {
+    _sendInspectionEvent({ type, actorRef, action, snapshot, _transitions = [] }) {
       if (type === '@xstate.actor') host.onActor(actorRef);
-      else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef, action.params?.to);
+      else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef.ref, action.params?.to);
+      else if (action?.type === 'xstate.stopChild') host.onStopChild();
       else if (type === '@xstate.microstep') {
         host.onMicrostep(
           actorRef,
           _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
         );
+        if (snapshot?.status === 'done') stopChildrenSingly(actorRef, snapshot);
       }
     },
     scheduler: {
@@ -125,6 +143,23 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
   };
   Object.assign(system, replaced);
   return root;
+}
+
+/** Up to this many children, XState's own way to stop them is fast enough. */
+const FEW_CHILDREN = 16;
+
+/**
+ * Stops the children of a machine that has just finished. XState would do so next, but it copies `snapshot.children`
+ * for each child, which takes two seconds for 1,000 of them. So it gets one child at a time here, and then sees none.
+ */
+function stopChildrenSingly({ _actorScope: scope }: Actor, snapshot: Snapshot): void {
+  const { children, machine } = snapshot as Snapshot & { children: Slots; machine: AnyStateMachine };
+  const all = Object.values(children);
+  if (all.length <= FEW_CHILDREN) return;
+  snapshot.children = {};
+  scope.defer(() => Object.assign(snapshot, { children }));
+  for (const child of all)
+    machine.transition({ ...snapshot, children: { child } } as never, STOP, scope as never);
 }
 
 /** Returns the actors that are registered in an actor's own system, by their `systemId`. */
@@ -164,9 +199,99 @@ export function createChild(parent: Actor, logic = BLANK, options: object = {}):
   return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;
 }
 
+/**
+ * A ref to a stored child that has not been loaded. It has only the child's identity, and costs far less than an actor.
+ * The first use of any other field calls `load`, which must pass the ref to `completeChild`.
+ */
+class LazyChild {
+  readonly id: string;
+  readonly sessionId: string;
+  readonly system: System;
+  readonly _parent: Actor;
+  readonly #load: (child: Actor) => void;
+
+  constructor(parent: Actor, id: string, sessionId: string, load: (child: Actor) => void) {
+    this.id = id;
+    this.sessionId = sessionId;
+    this.system = parent.system;
+    this._parent = parent;
+    this.#load = load;
+  }
+
+  static {
+    const loaded = (child: LazyChild) => {
+      child.#load(child as unknown as Actor);
+      return child;
+    };
+    Object.setPrototypeOf(LazyChild.prototype, XStateActor.prototype);
+    for (const field of Object.keys(createActor(BLANK))) {
+      if (['id', 'sessionId', 'system', '_parent'].includes(field)) continue;
+      Object.defineProperty(LazyChild.prototype, field, {
+        get() {
+          return Reflect.get(loaded(this), field);
+        },
+        set(value) {
+          Reflect.set(loaded(this), field, value);
+        },
+      });
+    }
+  }
+}
+
+/** @see LazyChild */
+export function createLazyChild(
+  parent: Actor,
+  id: string,
+  sessionId: string,
+  load: (child: Actor) => void,
+): Actor {
+  return new LazyChild(parent, id, sessionId, load) as unknown as Actor;
+}
+
+/**
+ * Turns a lazy child into an actor with a placeholder logic. It remains the same object, because XState compares refs
+ * by identity. A constructor cannot run on an existing object, so the child takes over the fields of a new actor.
+ */
+export function completeChild(child: Actor): void {
+  const { id, sessionId } = child;
+  const donor = createChild(child._parent as Actor);
+  const { stopChild } = donor._actorScope;
+  donor.ref = child;
+  Object.setPrototypeOf(child, XStateActor.prototype);
+  Object.assign(child, donor, { send: XStateActor.prototype.send.bind(child as never) });
+  identify(child, id, sessionId);
+  child.mailbox._process = child._process.bind(child);
+  Object.assign(child._actorScope, {
+    self: child,
+    stopChild: (one: Actor) => (one._parent === child ? one._stop() : stopChild(one)),
+  });
+  // The functions of the scope still read the donor's status, to decide whether an action runs now or after the start.
+  donor._processingStatus = RUNNING;
+}
+
+/** Makes the first read of an actor's snapshot call `load`, which must pass the actor to `setLogic`. */
+export function deferSnapshot(actor: Actor, load: () => void): void {
+  const set = (value: Snapshot) => Object.defineProperty(actor, '_snapshot', { value, writable: true });
+  const get = () => {
+    set(WAITING);
+    load();
+    return actor._snapshot;
+  };
+  Object.defineProperty(actor, '_snapshot', { get, set });
+}
+
+export function childrenOf(actor: Actor): Slots {
+  return (actor._snapshot.children ?? {}) as Slots;
+}
+
+/** Lets `system.get` find a child, without loading it. */
+export function register(child: Actor, systemId: string): void {
+  child.system._set(systemId, child);
+}
+
 /** Returns the `SystemHost` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
 export function hostOf(value: object): SystemHost | undefined {
-  return Object.hasOwn(value, '_actorScope') ? (value as Actor).system.host : undefined;
+  return Object.hasOwn(value, '_parent') ? (value as Partial<Actor>).system?.host : undefined;
 }
 
 export function identify(actor: Actor, id: string, sessionId: string): void {
@@ -190,7 +315,7 @@ export function isRunning(actor: Actor): boolean {
 /** Returns a child's registered `systemId`, and whether it reports its snapshots to its parent. */
 export function linksOf(actor: Actor): { readonly systemId: string | undefined; readonly isSynced: boolean } {
   const { systemId, system } = actor;
-  const isRegistered = systemId !== undefined && system.getOwn()[systemId] === actor;
+  const isRegistered = systemId !== undefined && system.findOwn(systemId) === actor;
   return { systemId: isRegistered ? systemId : undefined, isSynced: actor._syncSnapshot === true };
 }
 

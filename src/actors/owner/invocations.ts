@@ -24,6 +24,8 @@ type InvokingActor = {
   index: number;
   readonly name: string;
   readonly open: Map<string, OpenInvocation>;
+  /** The number of commits that `follow` has seen. */
+  commits: number;
 };
 type OpenInvocation = {
   readonly actor: InvokingActor;
@@ -39,6 +41,8 @@ type OpenInvocation = {
    * - `ended`: it has produced a result or was stopped.
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
+  /** The number of the actor's latest commit that still had this invocation. */
+  seenInCommit: number;
   /** The id of the running attempt. Each retry or restart is a new attempt. */
   attemptId: number | null;
   /** The wall-clock time at which the latest attempt began. */
@@ -131,6 +135,11 @@ export class Invocations {
     });
   }
 
+  /** Reports whether the actor has invocations that this owner runs or will run. */
+  has(name: string): boolean {
+    return this.#actors.has(name);
+  }
+
   get hasUnsaved(): boolean {
     return this.#unsaved.size > 0;
   }
@@ -176,14 +185,21 @@ export class Invocations {
     step: number | null,
   ): void {
     if (row?.needsRecovery !== true && step === null && !this.#actors.has(name)) return;
-    const wanted = new Map(listInvocations(row).map((child) => [child.key, child]));
-    const actor = this.#actors.get(name) ?? { name, index: 0, open: new Map() };
+    const wanted = listInvocations(row, name);
+    const actor: InvokingActor = this.#actors.get(name) ?? { name, index: 0, open: new Map(), commits: 0 };
+    actor.commits += 1;
+    const unstarted = wanted.filter(({ key }) => {
+      const open = actor.open.get(key);
+      if (open !== undefined) open.seenInCommit = actor.commits;
+      return open === undefined || open.phase === 'starting';
+    });
+    const ended = [...actor.open.values()].filter(({ seenInCommit }) => seenInCommit !== actor.commits);
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
-    this.#host.executor.send({ type: 'follow', name, keys: [...wanted.keys()], step });
-    for (const open of actor.open.values()) if (!wanted.has(open.child.key)) this.#stop(open);
+    this.#host.executor.send(type: 'follow', name, isInvoking: wanted.length > 0, step );
+    for (const open of ended) this.#stop(open);
     this.#dispatch();
-    for (const child of wanted.values()) {
+    for (const child of unstarted) {
       const open = actor.open.get(child.key);
       const source = sources?.get(child.key);
       // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
@@ -304,7 +320,7 @@ export class Invocations {
     for (const one of this.#listMoving()) {
       this.#stop(one);
       this.#actors.delete(one.actor.name);
-      this.#host.executor.send({ type: 'follow', name: one.actor.name, keys: [], step: null });
+      this.#host.executor.send({ type: 'follow', name: one.actor.name, isInvoking: false, step: null });
     }
     this.#dispatch();
     this.#host.wake();
@@ -362,6 +378,7 @@ export class Invocations {
       source,
       invocation,
       phase: 'waiting',
+      seenInCommit: actor.commits,
       attemptId: null,
       beganMs: 0,
       isInherited,

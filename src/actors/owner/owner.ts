@@ -141,6 +141,7 @@ export class Owner {
       outbox: this.#outbox,
       attempts: this.#attempts,
       epochOf,
+      isInvoking: (name) => this.#invocations.has(name),
       takenOverMs: () => this.#takenOverMs,
       complete: (job, cause, result) => this.#complete(job, cause, result),
     });

@@ -235,7 +235,7 @@ export class JobQueue {
   #queueDueTimers(actor: LoadedActor, untilMs: number): void {
     const { row } = actor;
     if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
-    for (const { dueMs } of parseDetails(row).timers ?? []) {
+    for (const { dueMs } of parseDetails(row, actor.name).timers ?? []) {
       if (dueMs > untilMs) break;
       actor.dueJobs += 1;
       actor.queue.push(this.createJob(actor, { type: 'due', untilMs }));

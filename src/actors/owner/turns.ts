@@ -23,6 +23,8 @@ type TurnsHost = OwnerHost & {
   readonly outbox: Outbox;
   readonly attempts: StepAttempts;
   epochOf(name: string): string;
+  /** Reports whether this owner already knows the actor's invocations. */
+  isInvoking(name: string): boolean;
   /** Returns the wall-clock time at which this process last took over actors from another owner. */
   takenOverMs(): number;
   /**
@@ -227,7 +229,8 @@ export class Turns {
       characters += estimateSize(job);
     }
     actor.running = steps.length;
-    return { actor, turn: { name, epoch, row, steps }, jobs: queue.slice(0, steps.length) };
+    const isInvoking = this.#host.isInvoking(name);
+    return { actor, turn: { name, epoch, row, isInvoking, steps }, jobs: queue.slice(0, steps.length) };
   }
 
   #canFollow({ id, actor, cause, request, isRepeat }: Job, first: Job): boolean {
@@ -281,10 +284,10 @@ export class Turns {
     if (cause.type === 'message' && outbox.awaitsRetry(cause.message))
       return { cause, result: { kind: 'deadLetter', reason: 'the actor has refused it before' } };
     if (cause.type === 'attempt' || cause.type === 'suspend')
-      return { cause, result: row === null ? UNCHANGED : applyEdit(row, cause) };
+      return { cause, result: row === null ? UNCHANGED : applyEdit(name, row, cause) };
     if (cause.type === 'due') {
       const isDue = row?.dueMs != null && row.dueMs <= cause.untilMs;
-      const timer = isDue ? parseDetails(row).timers?.[0] : undefined;
+      const timer = isDue ? parseDetails(row, name).timers?.[0] : undefined;
       return timer === undefined
         ? { cause, result: UNCHANGED }
         : { cause: { type: 'timer', key: timer.key } };
@@ -377,7 +380,8 @@ export class Turns {
     const text = `${formatName(actor.name)} is moving to another worker; repeat the request`;
     this.#abandonTurn(actor);
     this.#removeJobs(actor, ({ cause, request }) => {
-      if (cause.type === 'attempt') return actor.row == null ? UNCHANGED : applyEdit(actor.row, cause);
+      if (cause.type === 'attempt')
+        return actor.row == null ? UNCHANGED : applyEdit(actor.name, actor.row, cause);
       if (cause.type === 'message') return HELD;
       if (request?.storedResult !== null) return UNCHANGED;
       return refuse(ERROR.temporarilyUnavailable, text);

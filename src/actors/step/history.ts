@@ -43,7 +43,7 @@ export function buildHistoryStep(
     cause: toJson(cause.type),
     from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
     ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
-    event: formatEvent(types, cause, before, result.event),
+    event: formatEvent(types, name, cause, before, result.event),
   });
   const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
@@ -56,6 +56,7 @@ export function formatHistoryItem(index: number, { cause, view, emitted }: Store
 
 function formatEvent(
   types: ActorTypes,
+  name: string,
   cause: Cause | Edit,
   before: ActorRow | null,
   event: StepResult['event'],
@@ -66,7 +67,7 @@ function formatEvent(
   if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : (sent as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
-    shown = describeEvent(types, cause, before, event) ?? shown;
+    shown = describeEvent(types, name, cause, before, event) ?? shown;
     const text = richText(hideSecrets(types, shown));
     if (text.length <= MAX_EVENT_LENGTH) return text;
   } catch {
@@ -91,6 +92,7 @@ function hideSecrets<T>({ codec }: ActorTypes, event: T): T {
  */
 function describeEvent(
   { codec }: ActorTypes,
+  name: string,
   cause: Cause | Edit,
   before: ActorRow | null,
   event: StepResult['event'],
@@ -98,7 +100,7 @@ function describeEvent(
   if (cause.type === 'create')
     return { type: 'xstate.init', input: cause.input === undefined ? undefined : codec.decode(cause.input) };
   if (cause.type !== 'invocation' || (event?.type !== RESOLVED && event?.type !== REJECTED)) return event;
-  const id = listInvocations(before).find(({ key }) => key === cause.from)?.id;
+  const id = listInvocations(before, name).find(({ key }) => key === cause.from)?.id;
   return event.type === RESOLVED
     ? { type: `xstate.done.actor.${id}`, output: event.data }
     : { type: `xstate.error.actor.${id}`, error: event.data };

@@ -1,7 +1,16 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { replaceObjects } from '../../util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
-import { type Invocation, splitName, type TimerRecord } from '../model/record.ts';
+import type { ChildIndex } from '../model/details.ts';
+import {
+  type ChildRecord,
+  type DelayedEvents,
+  type Details,
+  eventTypeOf,
+  type Invocation,
+  splitName,
+  type TimerRecord,
+} from '../model/record.ts';
 import { plainText, type Refs, refusing, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
@@ -9,6 +18,9 @@ import { DerivedKeys } from './keys.ts';
 
 /** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
 export type Address = readonly [name: string, child?: string];
+
+/** Who is working during a step. Only the time of `user` counts against the step timeout. */
+export type Account = 'user' | 'runtime';
 
 /** The clock, identifiers and callbacks that the runtime provides to a step. */
 export type StepContext = {
@@ -24,6 +36,8 @@ export type StepContext = {
   readonly token: string;
   /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
   readonly traceparent?: string;
+  /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
+  readonly chargeTo?: ((account: Account) => Account) | undefined;
   /** Receives the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**
@@ -44,12 +58,36 @@ export function createIdleContext(nowMs: number): StepContext {
   return { nowMs, epoch: '', token: 'read', log() {}, sendLater() {} };
 }
 
-export type LiveTimer = { -readonly [Field in keyof TimerRecord]: TimerRecord[Field] } & {
-  readonly event: AnyEventObject;
+/** A child that is in memory. */
+export type LiveChild = {
+  readonly actor: Actor;
+  /** The original logic. That of `actor` is wrapped if the child is an invocation. */
+  readonly logic: AnyActorLogic;
+  /** The record from which the child was loaded. A new child has none. */
+  readonly record: ChildRecord | undefined;
+  invocation?: Invocation | undefined;
 };
 
-/** A child actor's original, unwrapped logic, and its progress record if it is an invocation. */
-export type LiveChild = { logic: AnyActorLogic; invocation?: Invocation | undefined };
+/** The row behind an in-memory actor, from which its children are loaded on first use. */
+export type StoredChildren = {
+  readonly details: Details;
+  readonly index: ChildIndex;
+  /** Returns a new ref to a stored child, which is not loaded yet. */
+  createRef(record: ChildRecord): Actor;
+  /** Reports whether these are the `snapshot.children` of a machine as it was loaded. */
+  isUnchanged(slots: xstate.Slots): boolean;
+  /** Frees the row. Refs that exist can still be loaded, but no other child is found. */
+  release(): void;
+};
+
+/** The maximum combined number of timers and children per actor. A step that exceeds it fails. */
+export const MAX_PARTS = 10_000;
+export const TOO_MANY_PARTS = `it has more than ${MAX_PARTS} timers and children at once; split it into several actors, or remove finished children with stopChild`;
+/**
+ * XState copies `snapshot.children` whenever it starts or stops a child. Once a step has done so this often, its time
+ * is mostly XState's, and no longer counts against the step timeout.
+ */
+const MANY_CHILDREN = 20;
 
 /**
  * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
@@ -61,16 +99,19 @@ const ADDRESS = Symbol('address');
 /**
  * An in-memory XState actor and its children, created to run a single step. Instead of setting timers, starting
  * invocations or messaging other top-level actors, it records these effects so that they can be committed first.
- * `persistence.ts` loads and saves it.
+ * `restore.ts` loads it, and `save.ts` saves it.
  */
 export class LiveActor implements xstate.SystemHost, Refs {
   readonly types: ActorTypes;
   readonly type: ActorType;
   readonly name: string;
   readonly root: Actor;
-  /** All descendants of the root actor, in creation order. */
-  readonly children = new Map<Actor, LiveChild>();
-  timers: LiveTimer[] = [];
+  /** The descendants that this copy has loaded or created, by key. New ones are in creation order. */
+  readonly children = new Map<string, LiveChild>();
+  /** Null for a new actor. */
+  stored: StoredChildren | null = null;
+  /** The pending timers, sorted by due time. Stored records are shared between steps, and must not change. */
+  timers: TimerRecord[] = [];
   /** The number of children spawned without an explicit id. Used to generate their ids. */
   spawned = 0;
   readonly emitted: AnyEventObject[] = [];
@@ -94,6 +135,12 @@ export class LiveActor implements xstate.SystemHost, Refs {
    */
   phase: 'loading' | 'stepping' | 'ended' | 'discarded' = 'stepping';
   readonly #context: StepContext;
+  /** The refs to descendants, loaded or not, by key. */
+  #refs: Map<string, Actor> | null = null;
+  #onRef: ((child: Actor) => void) | null = null;
+  #delayedEvents: Map<Actor, DelayedEvents> | null = null;
+  /** The number of children that this step has started or stopped. */
+  #childActions = 0;
   #remote: Map<string, object> | null = null;
   /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
   #later: Map<string, WeakRef<object>> | null = null;
@@ -104,7 +151,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Set if the step has a stored cause. Otherwise its keys come from its token. */
   #derivedKeys: DerivedKeys | null = null;
   /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
-  readonly #newTimers: LiveTimer[] = [];
+  readonly #newTimers: { dueMs: number }[] = [];
   #delaysFromMs: number;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
   #unknown: string | null = null;
@@ -117,8 +164,25 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.#context = context;
     this.#delaysFromMs = context.nowMs;
     this.root = xstate.createRoot(name, type.systemId, this);
-    this.#observe(this.root);
-    if (!types.environment.runsActions) xstate.skipOwnActions(this.root);
+    this.observe(this.root);
+  }
+
+  /** Runs a function, and charges its time to an account. */
+  runAs<T>(account: Account, run: () => T): T {
+    const { chargeTo } = this.#context;
+    if (chargeTo === undefined) return run();
+    const before = chargeTo(account);
+    try {
+      return run();
+    } finally {
+      chargeTo(before);
+    }
+  }
+
+  /** Fails the step, even if XState or user code catches the error. */
+  fail(error: Error): never {
+    this.#fault ??= error;
+    throw this.#fault;
   }
 
   /** Makes all further keys of this step follow from its stored cause. The model checker keeps its numbered keys. */
@@ -164,31 +228,67 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * Removes a timer and delivers its event. Rethrows any error from the machine. If the machine does not know the event
    * type, the event goes to the outbox, where it waits as a dead letter for a later deploy.
    */
-  fire(timer: LiveTimer): true {
+  fire(timer: TimerRecord): true {
     this.deriveKeysFrom('timer', timer.key);
     this.timers = this.timers.filter((one) => one !== timer);
     // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
-    for (const one of this.timers)
-      if (one.id !== undefined && one.id === timer.id && one.from === timer.from) one.isShadowed = true;
+    this.#shadowTimers(timer);
     const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
-    if (this.lacksEventOf(timer)) this.outgoing.push([to, timer.event]);
-    else this.deliver(to, timer.event);
+    if (this.lacksEventOf(timer)) this.outgoing.push([to, this.eventOf(timer)]);
+    else this.deliver(to, this.eventOf(timer));
     return true;
   }
 
+  /** Returns the event of a timer. This loads the child that has set it. */
+  eventOf(timer: TimerRecord): AnyEventObject {
+    const sender = timer.from === undefined ? this.root : this.loadChild(timer.from)?.actor;
+    return (sender && this.findDelayedEvents(sender)?.[timer.key]) ?? { type: eventTypeOf(timer) };
+  }
+
+  findDelayedEvents(sender: Actor): DelayedEvents | undefined {
+    return this.#delayedEvents?.get(sender);
+  }
+
+  addDelayedEvents(sender: Actor, events: DelayedEvents): void {
+    this.#delayedEvents ??= new Map();
+    this.#delayedEvents.set(sender, Object.assign(this.findDelayedEvents(sender) ?? {}, events));
+  }
+
   /** True if the timer's receiver is this actor or one of its child machines, and does not know the event type at all. */
-  lacksEventOf({ id, from, to, event }: LiveTimer): boolean {
+  lacksEventOf(timer: TimerRecord): boolean {
+    const { id, from, to } = timer;
     if ((to !== undefined && to[0] !== this.name) || id?.startsWith('xstate.after.')) return false;
     const receiver = this.findActor(to === undefined ? from : to[1]);
     const machine = receiver && xstate.isRunning(receiver) ? xstate.machineOf(receiver.logic) : null;
-    return machine !== null && !knowsEvent(machine, event.type);
+    return machine !== null && !knowsEvent(machine, eventTypeOf(timer));
   }
 
   /** Returns the child with the given key, or undefined if there is none. Returns the root if `key` is undefined. */
   findActor(key: string | undefined): Actor | undefined {
     if (key === undefined) return this.root;
-    for (const child of this.children.keys()) if (child.sessionId === key) return child;
-    return undefined;
+    const known = this.#refs?.get(key);
+    if (known !== undefined) return known;
+    const record = this.stored?.index.get(key);
+    return record && this.findStored(record);
+  }
+
+  /** Returns the ref to a stored child, without loading it. */
+  findStored(record: ChildRecord): Actor {
+    return this.#refs?.get(record.key) ?? this.#addRef((this.stored as StoredChildren).createRef(record));
+  }
+
+  /** Returns the child with the given key, and loads it if necessary. */
+  loadChild(key: string): LiveChild | undefined {
+    const actor = this.findActor(key);
+    if (actor !== undefined) xstate.snapshotOf(actor);
+    return this.children.get(key);
+  }
+
+  /** Calls a function with the root and with each ref to a child, including those that are created later. */
+  forEachRef(visit: (actor: Actor) => void): void {
+    visit(this.root);
+    for (const child of this.#refs?.values() ?? []) visit(child);
+    this.#onRef = visit;
   }
 
   /** Returns a child's key, or undefined for the root actor. */
@@ -206,14 +306,14 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * Registers a child. If it is a promise, callback or observable, its logic is wrapped so that the asynchronous work
    * does not start during the step.
    */
-  adopt(child: Actor, logic: AnyActorLogic, stored?: Invocation): void {
+  adopt(child: Actor, logic: AnyActorLogic, record?: ChildRecord): void {
     const kind = xstate.detectInvocationKind(logic);
     const { nowMs, epoch, traceparent } = this.#context;
     const invocation =
       kind === null
         ? undefined
-        : { ...(stored ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
-    this.children.set(child, { logic, invocation });
+        : { ...(record?.invocation ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
+    this.children.set(child.sessionId, { actor: child, logic, record, invocation });
     const forward = (event: AnyEventObject) => void this.forCallbacks.push([child.sessionId, event]);
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
   }
@@ -221,25 +321,28 @@ export class LiveActor implements xstate.SystemHost, Refs {
   onActor(child: Actor): void {
     if (this.phase === 'ended')
       throw new Error(`${this.name} gets children only within its steps; call createActor without "parent"`);
-    if (!this.types.environment.runsActions) xstate.skipOwnActions(child);
-    this.#observe(child);
     if (this.phase !== 'stepping') return;
+    this.observe(child);
+    this.#countChildAction();
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
     const key =
       this.#deriveChildKey(child) ??
       this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
     xstate.identify(child, id, key);
-    this.adopt(child, child.logic);
+    this.adopt(this.#addRef(child), child.logic);
+  }
+
+  onStopChild(): void {
+    this.#countChildAction();
   }
 
   onMicrostep(actor: Actor, isTaken: boolean): void {
     if (isTaken && this.#moved.at(-1) !== actor) this.#moved.push(actor);
     this.#microsteps += 1;
     if (this.#microsteps <= MAX_MICROSTEPS) return;
-    this.#fault ??= new Error(
-      `it takes more than ${MAX_MICROSTEPS} transitions at once, and probably never rests`,
+    this.fail(
+      new Error(`it takes more than ${MAX_MICROSTEPS} transitions at once, and probably never rests`),
     );
-    throw this.#fault;
   }
 
   /**
@@ -265,7 +368,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
     // The target is not a durable actor, but one that user code created with `createActor`. Deliver directly.
     if (to === undefined) return xstate.post(target, event);
     if (this.phase === 'stepping') return this.#route(to, event);
-    const from = source !== undefined && this.children.get(source)?.invocation ? source.sessionId : null;
+    const from =
+      source !== undefined && this.children.get(source.sessionId)?.invocation ? source.sessionId : null;
     // Copy the event, because it is processed later. XState normally delivers events synchronously, so the sender may
     // modify the object as soon as `send` returns.
     this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
@@ -278,18 +382,20 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const from = this.keyOf(source);
     const ms = Math.max(0, delayMs) || 0;
     this.#followClock();
-    const timer: LiveTimer = {
+    const timer = {
       key:
         this.#derivedKeys?.create(['timer', stableIdOf(source), id, to[0], event?.type]) ??
         this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
       dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
-      event,
+      id: id === undefined ? undefined : String(id),
+      type: event?.type === id ? undefined : String(event?.type),
+      from,
+      to: target === source ? undefined : (to as readonly string[]),
     };
-    if (id !== undefined) timer.id = String(id);
-    if (from !== undefined) timer.from = from;
-    if (target !== source) timer.to = to as readonly string[];
-    if (id !== undefined)
-      for (const one of this.timers) if (one.id === timer.id && one.from === from) one.isShadowed = true;
+    if (!isBare(event)) this.addDelayedEvents(source, { [timer.key]: event });
+    // The model checker reuses the keys of timers that have fired.
+    else delete this.findDelayedEvents(source)?.[timer.key];
+    this.#shadowTimers(timer);
     this.#newTimers.push(timer);
     this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
   }
@@ -370,7 +476,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * Subscribes to an actor to record its notifications and emitted events. The subscription includes an error handler,
    * because without one XState would rethrow the actor's errors asynchronously.
    */
-  #observe(actor: Actor): void {
+  observe(actor: Actor): void {
+    if (!this.types.environment.runsActions) xstate.skipOwnActions(actor);
     const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
     };
@@ -385,6 +492,29 @@ export class LiveActor implements xstate.SystemHost, Refs {
     });
   }
 
+  #addRef(child: Actor): Actor {
+    this.#refs ??= new Map();
+    this.#refs.set(child.sessionId, child);
+    this.#onRef?.(child);
+    return child;
+  }
+
+  #countChildAction(): void {
+    this.#childActions += 1;
+    if (this.#childActions === MANY_CHILDREN) this.#context.chargeTo?.('runtime');
+  }
+
+  /** Marks the pending timers that have the same sender and id as this one. */
+  #shadowTimers({ id, from }: TimerRecord): void {
+    if (id === undefined) return;
+    for (let position = 0; position < this.timers.length; position += 1) {
+      const timer = this.timers[position] as TimerRecord;
+      if (timer.from !== from || timer.id !== id || timer.isShadowed) continue;
+      const own = this.#newTimers.includes(timer) ? timer : { ...timer };
+      this.timers[position] = Object.assign(own, { isShadowed: true } as const);
+    }
+  }
+
   /**
    * Makes the step's timers count from the current time, because the machine may have computed a delay from
    * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
@@ -394,7 +524,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (passedMs <= 0) return;
     this.#delaysFromMs += passedMs;
     for (const timer of this.#newTimers) timer.dueMs += passedMs;
-    this.timers.sort((a, b) => a.dueMs - b.dueMs);
+    if (this.#newTimers.length > 0) this.timers.sort((a, b) => a.dueMs - b.dueMs);
   }
 
   #addressOfKey(key: string | undefined): Address {
@@ -448,4 +578,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
 /** Returns an actor's id for a derived key. A generated id depends on earlier steps, so the actor's key replaces it. */
 function stableIdOf({ id, sessionId }: Actor): string {
   return /^x:\d+$/.test(id) ? sessionId : id;
+}
+
+/** Reports whether an event consists of its type. */
+function isBare(event: AnyEventObject): boolean {
+  return typeof event?.type === 'string' && event.constructor === Object && Object.keys(event).length === 1;
 }

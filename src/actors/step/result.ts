@@ -18,6 +18,8 @@ export type InvocationUpdate = {
   /** The XState actor that ran the step, if invocations may have subscribed to its snapshots. */
   readonly live: LiveActor | null;
   readonly forCallbacks: LiveActor['forCallbacks'];
+  /** The keys of the invocations that have ended. Events that wait for their start are dropped. */
+  readonly ended: readonly string[];
 };
 
 /** The actor has taken a step, which gets an index and enters its history. */

@@ -21,6 +21,7 @@ import { hideCredentials } from '../model/error-fields.ts';
 import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
 import { isActiveIn, isLater } from '../model/migration.ts';
 import {
+  eventTypeOf,
   type Invocation,
   listInvocations,
   parseDetails,
@@ -44,7 +45,7 @@ import {
   snapshotOf,
 } from '../model/xstate-internals.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
-import { MAX_ROW_LENGTH, type Replacement, restore, save } from './persistence.ts';
+import { type Replacement, restore, UnreadableChild } from './restore.ts';
 import {
   type Diagnostics,
   type Failure,
@@ -55,6 +56,7 @@ import {
   type StepResult,
   UNCHANGED,
 } from './result.ts';
+import { MAX_ROW_LENGTH, save } from './save.ts';
 
 /**
  * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is
@@ -330,7 +332,7 @@ function runMachine(
       event = delivery?.event;
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
-      if (isResumed) restartInvocations(live, row, context, staysPaused ? 0 : 1);
+      if (isResumed) restartInvocations(live, context, staysPaused ? 0 : 1);
       isIgnored = !(delivery?.run() ?? (isResumed || isStored(cause, upgrade.hasChanged, hasStarted)));
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
@@ -357,13 +359,16 @@ function runMachine(
       emitted: jsonList(emitted.map((one) => richText(types.codec.cleanErrors(one, last)))),
       sent: buildMessages(instances, context),
       forInvocations:
-        watched !== null || forCallbacks.length > 0 ? { live: watched, forCallbacks } : undefined,
+        watched !== null || forCallbacks.length > 0
+          ? { live: watched, forCallbacks, ended: both(listEnded) }
+          : undefined,
     };
     checkSize(result);
     for (const live of instances) live.phase = 'ended';
     instances.length = 0;
     return { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active', result };
   } catch (error) {
+    isReading ||= error instanceof UnreadableChild;
     const on = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
     const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
     const text = `${formatName(name)} ${what}: ${describeError(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
@@ -380,6 +385,11 @@ function runMachine(
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
+}
+
+function listEnded({ children }: LiveActor): string[] {
+  const ended = [...children.values()].filter(({ actor, invocation }) => invocation && !isRunning(actor));
+  return ended.map(({ actor }) => actor.sessionId);
 }
 
 function saveIndexed(live: LiveActor): ActorRow {
@@ -422,11 +432,11 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     const timer = live.timers.find(({ key }) => key === cause.key);
     // The timer is missing if a deploy removed its `after` transition. In that case, just save the actor without it.
     if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
-    return { event: timer.event, run: () => live.fire(timer) };
+    return { event: live.eventOf(timer), run: () => live.fire(timer) };
   }
   if (cause.type === 'fire') {
     const timer = live.timers.find(({ key }) => key === (cause.timer ?? key));
-    return timer === undefined ? null : { event: timer.event, run: () => live.fire(timer) };
+    return timer === undefined ? null : { event: live.eventOf(timer), run: () => live.fire(timer) };
   }
   if (cause.type === 'invocation') {
     const { from, to } = cause;
@@ -466,23 +476,16 @@ function prepareMessage(live: LiveActor, { id, event: text, child }: OutboxMessa
  * by an error, or paused by an operator.
  * @param starts the amount to add to each attempt counter: 1 if the invocations start now, 0 if the actor stays paused
  */
-function restartInvocations(
-  live: LiveActor,
-  row: ActorRow,
-  { epoch, traceparent }: StepContext,
-  starts: 0 | 1,
-): void {
-  const earlier = new Map(
-    parseDetails(row).children?.map(({ key, invocation }) => [key, invocation?.attempts]),
-  );
-  for (const [{ sessionId }, child] of live.children) {
+function restartInvocations(live: LiveActor, { epoch, traceparent }: StepContext, starts: 0 | 1): void {
+  for (const { key, invocation } of live.stored?.index.all ?? []) if (invocation) live.loadChild(key);
+  for (const child of live.children.values()) {
     if (child.invocation === undefined) continue;
     const { kind, sinceMs } = child.invocation;
     child.invocation = {
       kind,
       sinceMs,
       epoch,
-      attempts: (earlier.get(sessionId) ?? 0) + starts,
+      attempts: (child.record?.invocation?.attempts ?? 0) + starts,
       traceparent,
     };
   }
@@ -588,7 +591,7 @@ export type Shown = {
 /** Reports whether the current code would load the actor unchanged, without a migration. This runs no user code. */
 export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
   const type = types.get(splitName(name)[0]);
-  const { version = '', code, timers, children } = parseDetails(row);
+  const { version = '', code, timers, children } = parseDetails(row, name);
   if (type === undefined || version !== type.version) return false;
   if (timers !== undefined || children !== undefined) return code === types.fingerprint;
   const value = parseValue(row);
@@ -618,8 +621,9 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
   try {
     const isHalted = ['suspended', 'paused'].includes(restingStateOf(row));
     const { hasChanged, dropped, start } = restore(live, row);
+    for (const { key } of live.stored?.index.all ?? []) live.loadChild(key);
     const migrated = hasChanged ? save(live) : row;
-    const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(({ event }) => event.type);
+    const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(eventTypeOf);
     // Also try to start and save the timers and invocations of the migration, to detect errors that a step would hit.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;
@@ -663,7 +667,11 @@ export function showUnreadable(row: ActorRow, reason: string): Shown {
 }
 
 /** Applies an internal update to an actor's row. Does nothing unless the actor is active. */
-export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'expire' }>): StepResult {
+export function applyEdit(
+  name: string,
+  row: ActorRow,
+  edit: Exclude<Edit, { type: 'due' | 'expire' }>,
+): StepResult {
   if (row.summary.status !== 'active') return UNCHANGED;
   if (edit.type === 'suspend') {
     const { reason, stack, source } = edit;
@@ -672,13 +680,13 @@ export function applyEdit(row: ActorRow, edit: Exclude<Edit, { type: 'due' | 'ex
       return UNCHANGED;
     return suspend(row, { text: reason, isUnreadable: false, stack });
   }
-  const { children = [] } = parseDetails(row);
+  const { children = [] } = parseDetails(row, name);
   const counted = children.map((child) => {
     const invocation = child.invocation && edit.invocations.get(child.key);
     return invocation === undefined ? child : { ...child, invocation };
   });
   if (counted.every((child, position) => child === children[position])) return UNCHANGED;
-  return { kind: 'updated', row: withDetails(row, { children: counted }) };
+  return { kind: 'updated', row: withDetails(row, { children: counted }, name) };
 }
 
 /**

@@ -5,16 +5,17 @@ import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
 import {
   buildRow,
+  encodeView,
+  eventTypeOf,
   listInvocations,
   nameOf,
   parseDetails,
   parseView,
-  viewText,
 } from '../../actors/model/record.ts';
 import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
-import { plainText, revive } from '../../protocol/rich-json.ts';
+import { revive } from '../../protocol/rich-json.ts';
 import { machinesIn } from '../../runtime/introspection/machines.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
@@ -73,11 +74,11 @@ export function replayHistory(
   let row: ActorRow | null = null;
   if (from !== undefined) {
     const { context = null } = revived(from);
-    const data = types.codec.encode({ context }, (path) => `from${path}`);
-    const view = viewText(from.value, 'active', JSON.parse(plainText(context)));
+    const data = { value: from.value, status: 'active', context };
+    const { view, patches } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
     row = buildRow(
       { view, value: canonical(from.value as Json), status: 'active' },
-      { data, ...(version && { version }) },
+      { patches, ...(version && { version }) },
     );
   }
   let steps = 0;
@@ -126,12 +127,8 @@ function causesOf(
       return [{ type: 'replace', state: encoded({ value, context }) }];
     case 'timer':
     case 'fire': {
-      const { timers = [], data } = row === null ? {} : parseDetails(row);
-      const refs = { refOf: () => ({}), addressOf: () => undefined };
-      const { events = [] } = (data === undefined ? {} : codec.decode(data, refs)) as {
-        events?: AnyEventObject[];
-      };
-      const timer = timers.find((_, position) => events[position]?.type === event.type);
+      const { timers = [] } = row === null ? {} : parseDetails(row);
+      const timer = timers.find((one) => eventTypeOf(one) === event.type);
       return [timer === undefined ? send : { type: 'fire', timer: timer.key }];
     }
     case 'invocation': {

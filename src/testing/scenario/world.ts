@@ -4,7 +4,7 @@ import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
 import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts';
 import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
-import { load } from '../../actors/step/persistence.ts';
+import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import type { UnderWay } from './properties.ts';

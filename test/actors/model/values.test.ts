@@ -134,7 +134,7 @@ it('keeps instances of registered classes, buffers, and objects that occur twice
     0,
   ]);
   expect([copy.bytes.toString(), copy.lists[0] === copy.lists[1]]).toEqual(['ab', true]);
-  expect(encode(Buffer.from('ab')).length).toBeLessThan(50);
+  expect(encode(Buffer.from('ab')).length).toBeLessThan(100);
 });
 
 it.each<[string, object, object, string[]?]>([

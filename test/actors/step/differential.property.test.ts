@@ -5,7 +5,7 @@ import * as oldest from 'xstate-oldest';
 import { type ActorType, knowsEvent } from '../../../src/actors/model/actor-types.ts';
 import { machineOf } from '../../../src/actors/model/xstate-internals.ts';
 import { LiveActor } from '../../../src/actors/step/live-actor.ts';
-import { load } from '../../../src/actors/step/persistence.ts';
+import { load } from '../../../src/actors/step/restore.ts';
 import { STILL } from '../../../src/testing/scenario/world.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
@@ -43,6 +43,8 @@ function describe(root: Ref): string {
   walk(root);
   const all: unknown[] = [];
   for (const ref of numbers.keys()) {
+    // An object that two actors share is stored once for each.
+    seen.clear();
     const { status, value, context, output, children = {} } = ref.getSnapshot();
     const runs = ref._processingStatus === 1 && root.getSnapshot().status === 'active';
     all.push([

@@ -7,14 +7,17 @@ import { formatSnapshot } from '../../../src/server/http/actor-answers.ts';
 /** The answer to a read of an actor whose child machines have these contexts. */
 function answerOf(...contexts: unknown[]): JsonText {
   const view = viewText('open', 'active', {});
-  const data = new Codec().encode({ children: contexts.map((context) => ({ context })) }, String);
-  const children = contexts.map((_, position) => ({
+  const children = contexts.map((context, position) => ({
     key: `k${position}`,
     id: `c${position}`,
     src: 's',
     value: 'on',
+    isInvoked: false,
+    isSynced: false,
+    hasEnded: false,
+    data: new Codec().encode({ context }, String),
   }));
-  const row = buildRow({ view, value: '"open"', status: 'active' }, { children, data });
+  const row = buildRow({ view, value: '"open"', status: 'active' }, { children });
   return jsonObject({ index: 1 }, view, explainActor(row, 0, 0));
 }
 

@@ -1,224 +1,33 @@
-import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
-import { canonical, type Json, type JsonText } from '../../../machines/json.ts';
-import type { ActorView } from '../../../machines/operations.ts';
-import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
+import type { Json, JsonText } from '../../../machines/json.ts';
+import { define } from '../../util/containers.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
-import type { Indexed } from '../model/indexes.ts';
+import { ChildIndex } from '../model/details.ts';
 import { isActiveIn, type Migration, runMigrations } from '../model/migration.ts';
 import {
-  buildRow,
+  type ChildData,
   type ChildRecord,
-  type Data,
-  type Declaration,
   type Details,
+  decodeView,
   type MachineRecord,
   parseDetails,
-  parseView,
-  viewText,
+  type TimerRecord,
 } from '../model/record.ts';
-import { isJson, type Refs, refusing, Unstorable } from '../model/values.ts';
-import type { Actor, Snapshot } from '../model/xstate-internals.ts';
+import { describeError, refusing, Unstorable } from '../model/values.ts';
+import type { Actor, Slots, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
-import type { LiveActor, LiveTimer } from './live-actor.ts';
+import type { LiveActor, StoredChildren } from './live-actor.ts';
 import { formatDeclaration } from './matching.ts';
 import { findAddedSystemId, matchMachine, renameTargets } from './upgrade.ts';
 
 /**
- * This file converts between in-memory actors and stored rows. XState's persisted snapshots are not sufficient: they
- * omit timers, lose all refs except those to direct children, and drop children whose logic is missing.
+ * This file converts a row to an in-memory actor. If the same code has stored the row, each child is loaded on first
+ * use. After a deploy all children are loaded at once, so that they are migrated and matched together.
  */
 
-/**
- * The maximum size of an actor's row, in characters. Saving a larger actor fails, because a row must fit in one message
- * between nodes, even after JSON escaping.
- */
-export const MAX_ROW_LENGTH = 4_000_000;
-/**
- * The maximum combined number of timers and children per actor. Saving an actor with more fails. The limit keeps steps
- * fast, since every step copies all of them.
- */
-const MAX_PARTS = 10_000;
-
-type Fields = { [name: string]: unknown };
-
-/**
- * Serializes an in-memory actor to a row.
- * @param indexed the actor's indexed fields. Required if the row will be committed
- * @throws Unstorable if a value cannot be serialized or the actor is too large
- */
-export function save(live: LiveActor, indexed?: Indexed): ActorRow {
-  const { root, types, type } = live;
-  const snapshot = xstate.snapshotOf(root);
-  const { status, context, output } = snapshot;
-  const runs = (actor: Actor | undefined) =>
-    status === 'active' && actor !== undefined && xstate.isRunning(actor);
-  const timers = live.timers.filter(({ to, from }) =>
-    to === undefined || to[0] === live.name
-      ? runs(live.findActor(to === undefined ? from : to[1]))
-      : runs(root),
-  );
-  const kept = new Set<Actor>();
-  const keep = (actor: Actor | undefined): void => {
-    if (actor === undefined || !live.children.has(actor) || kept.has(actor)) return;
-    keep(xstate.parentOf(actor));
-    kept.add(actor);
-  };
-  for (const actor of live.children.size === 0 ? [] : [root, ...live.children.keys()]) {
-    if (!runs(actor)) continue;
-    keep(actor);
-    for (const child of Object.values(childrenOf(actor))) keep(child);
-  }
-  if (timers.length + kept.size > MAX_PARTS)
-    throw new Unstorable(
-      `it has more than ${MAX_PARTS} timers and children at once; split it into several actors`,
-    );
-  // Keep a terminated child for as long as any stored value holds a ref to it.
-  const refs: Refs = {
-    refOf: (address) => live.refOf(address),
-    addressOf(one) {
-      const address = live.addressOf(one);
-      if (address?.[0] === live.name) keep(live.findActor(address[1]));
-      return address;
-    },
-  };
-  let children: readonly Actor[];
-  let text: string | undefined;
-  /** The actor's data after an encode and decode round trip, or null if the data is plain JSON. */
-  let stored: Data | null;
-  do {
-    children = [...kept];
-    const data: Data = {};
-    if (output !== undefined) data.output = output;
-    if (children.length > 0) data.children = children.map((child) => saveChildData(live, child, runs(child)));
-    if (timers.length > 0) data.events = timers.map(({ event }) => event);
-    const seen = new Set<object>();
-    const isPlain = isJson(context, seen) && isJson(data, seen);
-    const pathOf = (path: string) => describePath(path, children, timers);
-    stored = null;
-    if (!isPlain) ({ text, copy: stored } = types.codec.store({ context, ...data }, pathOf, refs));
-    else text = Object.keys(data).length === 0 ? undefined : JSON.stringify(data);
-  } while (kept.size > children.length);
-
-  const details = {
-    version: type.version || undefined,
-    code: timers.length + children.length === 0 ? undefined : types.fingerprint,
-    history: xstate.saveHistory(snapshot),
-    order: xstate.saveOrder(snapshot),
-    declared: timers.length + children.length === 0 ? undefined : listDeclarations(live, root),
-    children:
-      children.length === 0 ? undefined : children.map((child) => buildChildRecord(live, child, runs)),
-    timers: timers.length === 0 ? undefined : timers.map(({ event: _, ...timer }) => timer),
-    spawned: live.spawned || undefined,
-    data: text,
-  };
-  const view = buildView(snapshot, stored);
-  const row = buildRow(
-    { view, value: canonical(snapshot.value as Json), status: status as ActorView['status'], ...indexed },
-    details as Details,
-  );
-  if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
-  throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
-}
-
-/**
- * Serializes the client-visible state of an actor: its state value, status, context and output.
- * @param stored the context and output after a codec round trip, or null if they are plain JSON
- */
-function buildView({ value, status, context, output }: Snapshot, stored: Data | null): JsonText {
-  // Record in `$types` that the output is really null, because a missing output is also written as null.
-  const types: Types = output === null ? [['null', 'output']] : [];
-  const text =
-    stored === null
-      ? viewText(value, status, context, output)
-      : plainText({ value, status, context: stored.context ?? null, output: stored.output ?? null }, types);
-  return withTypes(text, types);
-}
-
-function childrenOf(actor: Actor): { [slot: string]: Actor | undefined } {
-  return (xstate.snapshotOf(actor).children ?? {}) as never;
-}
-
-/** Turns a property path within `Data` into a readable description for error messages. */
-function describePath(path: string, children: readonly Actor[], timers: readonly LiveTimer[]): string {
-  const [, list, position, rest = ''] = /^\.(children|events)\[(\d+)\]\.?(.*)$/s.exec(path) ?? [];
-  if (list === undefined) return path.slice(1);
-  if (list === 'children') return `${rest} of its child "${children[Number(position)]?.id}"`;
-  return `${rest} of its delayed event ${timers[Number(position)]?.event.type}`;
-}
-
-/** Returns the fields of a child's snapshot that contain application data, such as its context and output. */
-function saveChildData(live: LiveActor, child: Actor, runs: boolean): Fields {
-  const snapshot = xstate.snapshotOf(child);
-  const { logic, invocation } = live.children.get(child) ?? {};
-  const { status, context, output, error } = snapshot;
-  const isMachine = xstate.machineOf(logic) !== null;
-  const all = isMachine ? { status, context, output, error } : logic?.getPersistedSnapshot(snapshot as never);
-  const data: Fields = Object.fromEntries(
-    Object.entries(all ?? {}).filter(([, field]) => field !== undefined),
-  );
-  const lost: Fields = { ...(snapshot.$lost as Fields | undefined) };
-  // The parent has already received the child's results in events, and rarely reads the fields below from the child. So
-  // if one cannot be serialized, drop it instead of failing the step. Reading a dropped field throws an error.
-  for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
-    if (data[name] === undefined) continue;
-    delete lost[name];
-    try {
-      live.types.codec.encode(data[name], (path) => `${name}${path} of the child "${child.id}"`, live);
-    } catch (fault) {
-      if (!(fault instanceof Unstorable)) throw fault;
-      lost[name] = fault.message;
-      delete data[name];
-    }
-  }
-  delete data.$lost;
-  return Object.keys(lost).length === 0 ? data : { ...data, $lost: lost };
-}
-
-function buildChildRecord(live: LiveActor, child: Actor, runs: (actor: Actor) => boolean): ChildRecord {
-  const parent = xstate.parentOf(child) as Actor;
-  const snapshot = xstate.snapshotOf(child);
-  const { logic, invocation } = live.children.get(child) as NonNullable<ReturnType<typeof live.children.get>>;
-  const src = typeof child.src === 'string' ? child.src : live.types.findSrc(live.machineAbove(child), logic);
-  if (src === undefined && runs(child)) {
-    const advice = 'add its logic to setup({ actors }), so that another node can find it';
-    throw new Unstorable(`its child "${child.id}" cannot be stored: ${advice}`);
-  }
-  const siblings = runs(parent) ? childrenOf(parent) : {};
-  const slot =
-    siblings[child.id] === child ? child.id : siblings.undefined === child ? 'undefined' : undefined;
-  const invokes = xstate.activeNodes(xstate.snapshotOf(parent)).flatMap(({ invoke }) => invoke);
-  const machine = xstate.machineOf(logic);
-  const { systemId, isSynced } = xstate.linksOf(child);
-  return {
-    key: child.sessionId,
-    id: child.id,
-    parent: live.keyOf(parent),
-    slot,
-    src: src ?? '',
-    systemId: runs(child) ? systemId : undefined,
-    isInvoked: invokes.some(({ id }) => id === slot) || undefined,
-    isSynced: isSynced || undefined,
-    hasEnded: !runs(child) || undefined,
-    value: snapshot.value,
-    version: (machine && live.types.findVersions(machine).version) || undefined,
-    history: xstate.saveHistory(snapshot),
-    order: xstate.saveOrder(snapshot),
-    declared: machine && runs(child) ? listDeclarations(live, child) : undefined,
-    invocation: runs(child) ? invocation : undefined,
-  } as ChildRecord;
-}
-
-/**
- * Lists the `after` and `invoke` declarations of the active states. They are matched to the new code after a deploy.
- */
-function listDeclarations(live: LiveActor, actor: Actor): readonly Declaration[] | undefined {
-  const declared = xstate.activeNodes(xstate.snapshotOf(actor)).flatMap(describeState);
-  const spawns = describeSpawns(xstate.machineOf(actor.logic) as AnyStateMachine);
-  if (spawns.length > 0 && [...live.children.keys()].some((child) => xstate.parentOf(child) === actor))
-    declared.push(...spawns);
-  return declared.length === 0 ? undefined : declared;
-}
+/** Thrown during a step if a child that is used for the first time cannot be loaded. */
+export class UnreadableChild extends Error {}
 
 /** The new state that an operator supplies to overwrite an actor's state. Omitted fields keep their current values. */
 export type Replacement = { readonly value?: unknown; readonly context?: unknown };
@@ -249,85 +58,170 @@ export function load(live: LiveActor, row: ActorRow): void {
  * @throws Error if the row is incompatible with the current machine
  */
 export function restore(live: LiveActor, row: ActorRow, replacement?: Replacement): Upgrade {
-  live.phase = 'loading';
-  const { value, context, status } = parseView(row);
-  const details = parseDetails(row);
-  const { children = [], timers = [] } = details;
-  // Stored values can contain actor refs, and migrations need those values. So first create placeholder actors, then
-  // decode the values, and finally restore each actor's state.
-  const actors = new Map<string | undefined, Actor>().set(undefined, live.root);
-  for (const { key, id, parent } of children) {
-    const child = xstate.createChild(actors.get(parent) as Actor);
-    xstate.identify(child, id, key);
-    live.children.set(child, { logic: child.logic });
-    actors.set(key, child);
-  }
-  const data = (details.data === undefined ? {} : live.types.codec.decode(details.data, live)) as Data;
-  live.spawned = details.spawned ?? 0;
-  live.timers = timers.map((timer, position) => ({
-    ...timer,
-    event: data.events?.[position] as AnyEventObject,
-  }));
-
-  const loader = new Loader(live, children, details.code === live.types.fingerprint);
-  const own = {
-    status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
-    context: data.context ?? context,
-    output: replacement ? undefined : data.output,
-  };
-  loader.machine(
-    live.root,
-    live.type.machine,
-    {
-      version: details.version,
-      history: details.history,
-      order: details.order,
-      declared: details.declared,
-      value,
-    } as ChildRecord,
-    own,
-    replacement,
-    status === 'done',
-  );
-  for (const [position, record] of children.entries())
-    loader.child(actors.get(record.key) as Actor, record, data.children?.[position] as Snapshot);
-  for (const actor of actors.values()) if (!loader.ended.has(actor)) actor.start();
-  live.phase = 'stepping';
+  const loader = live.runAs('runtime', () => {
+    const created = new Loader(live, row, replacement);
+    created.load();
+    return created;
+  });
   const start = () =>
     loader.toStart.map(([actor, node, ids]) => enter(live, actor, node, ids)).includes(true);
   return { hasChanged: loader.hasChanged, dropped: loader.dropped, start };
 }
 
-/** Restores the logic and snapshot of a stored actor and each of its children, parents first. */
-class Loader {
+/**
+ * Connects an in-memory actor to a row that the current code has stored, for an invocation. Not even the root is loaded
+ * before its first use, and the actor takes no step.
+ */
+export function attach(live: LiveActor, row: ActorRow): void {
+  new Loader(live, row, undefined).attach();
+}
+
+/** What is stored for a machine, besides its application data. */
+type StoredMachine = MachineRecord & Pick<Details, 'declared'> & { readonly value?: Json | undefined };
+
+/** Restores the logic and snapshot of a stored actor and of its children, parents first. */
+class Loader implements StoredChildren {
+  details: Details;
+  index: ChildIndex;
   hasChanged = false;
   readonly dropped: string[] = [];
-  readonly ended = new Set<Actor>();
   /** The states whose timers and invocations must start after loading. If `ids` is given, only those start. */
   readonly toStart: (readonly [Actor, AnyStateNode, ids?: readonly string[]])[] = [];
   readonly #live: LiveActor;
-  readonly #records: readonly ChildRecord[];
+  #view: JsonText | null;
+  readonly #replacement: Replacement | undefined;
   readonly #isSameCode: boolean;
+  readonly #isLazy: boolean;
+  readonly #ended = new Set<Actor>();
+  #lazySlots: Set<Slots> | undefined;
+  /** Whether the actor that is being loaded can take events. After its step, it only provides its snapshot. */
+  #isForStep = true;
   /** Maps each stored child to its `invoke` (or, in `#spawns`, its `src`) in the current code. Null stops the child. */
   readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
   readonly #spawns = new Map<ChildRecord, string | null>();
   readonly #addedSystemIds = new Set<string>();
   #running: readonly ChildRecord[] | undefined;
 
-  constructor(live: LiveActor, records: readonly ChildRecord[], isSameCode: boolean) {
+  constructor(live: LiveActor, row: ActorRow, replacement: Replacement | undefined) {
+    this.details = parseDetails(row, live.name);
+    this.index = ChildIndex.of(this.details);
     this.#live = live;
-    this.#records = records;
-    this.#isSameCode = isSameCode;
+    this.#view = row.view;
+    this.#replacement = replacement;
+    this.#isSameCode = this.details.code === live.types.fingerprint;
+    this.#isLazy = this.#isSameCode && replacement === undefined;
+    live.stored = this;
+  }
+
+  load(): void {
+    const live = this.#live;
+    live.phase = 'loading';
+    live.spawned = this.details.spawned ?? 0;
+    live.timers = this.details.timers?.slice() ?? [];
+    this.#loadRoot();
+    if (this.#isLazy) this.#registerChildren();
+    else for (const record of this.index.all) this.#loadChild(live.findStored(record), record);
+    live.phase = 'stepping';
+  }
+
+  attach(): void {
+    const live = this.#live;
+    live.phase = 'ended';
+    live.root.logic = live.type.machine;
+    xstate.deferSnapshot(live.root, () => this.#loadLater(() => this.#loadRoot()));
+    this.#registerChildren();
+  }
+
+  createRef(record: ChildRecord): Actor {
+    const parent = this.#live.findActor(record.parent) as Actor;
+    if (!this.#isLazy) {
+      // Values can contain refs, and migrations need those values. So a child begins as a placeholder.
+      const child = xstate.createChild(parent);
+      xstate.identify(child, record.id, record.key);
+      return child;
+    }
+    return xstate.createLazyChild(parent, record.id, record.key, (child) =>
+      this.#loadLater(() => {
+        xstate.completeChild(child);
+        this.#loadChild(child, record);
+      }),
+    );
+  }
+
+  isUnchanged(slots: Slots): boolean {
+    return this.#lazySlots?.has(slots) === true;
+  }
+
+  release(): void {
+    this.details = {};
+    this.index = ChildIndex.of(this.details);
+    this.#view = null;
+  }
+
+  #registerChildren(): void {
+    for (const record of this.index.named)
+      xstate.register(this.#live.findStored(record), record.systemId as string);
+  }
+
+  /** Loads a part of the actor on its first use, which may be in the middle of a step or after it. */
+  #loadLater(load: () => void): void {
+    const live = this.#live;
+    const { phase } = live;
+    if (phase !== 'loading') this.#isForStep = phase === 'stepping';
+    live.phase = 'loading';
+    try {
+      live.runAs('runtime', load);
+    } catch (error) {
+      live.fail(new UnreadableChild(describeError(error)));
+    } finally {
+      live.phase = phase;
+    }
+  }
+
+  #loadRoot(): void {
+    if (this.#view === null) return;
+    const live = this.#live;
+    const replacement = this.#replacement;
+    const { version, history, order, declared } = this.details;
+    live.root.logic = live.type.machine;
+    const { value, status, context, output, $events } = decodeView(
+      live.types.codec,
+      this.#view,
+      this.details,
+      live,
+    );
+    if ($events !== undefined) live.addDelayedEvents(live.root, $events);
+    const data = {
+      status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
+      context,
+      output: replacement ? undefined : output,
+    };
+    const stored = { version, history, order, declared, value };
+    this.#loadMachine(live.root, live.type.machine, stored, data, replacement, status === 'done');
+    this.#start(live.root);
+  }
+
+  /** Starts a loaded actor. It gets its children afterwards, because XState would start, and so load, all of them. */
+  #start(actor: Actor): void {
+    if (this.#ended.has(actor)) return;
+    actor.start();
+    if (!this.#isLazy || this.index.all.length === 0 || xstate.machineOf(actor.logic) === null) return;
+    const key = this.#live.keyOf(actor);
+    const { index } = this;
+    const slots = createLazySlots(this.#live, () => index.below(key));
+    xstate.snapshotOf(actor).children = slots;
+    this.#lazySlots ??= new Set();
+    this.#lazySlots.add(slots);
   }
 
   /**
    * Restores the root machine or a child machine.
    * @param wasDone whether the stored actor had finished. If so, all its active states are treated as newly entered
    */
-  machine(
+  #loadMachine(
     actor: Actor,
     logic: AnyActorLogic,
-    record: MachineRecord & { value?: Json },
+    record: StoredMachine,
     data: Snapshot,
     replacement?: Replacement,
     wasDone = false,
@@ -340,7 +234,7 @@ class Loader {
     let { declared } = record;
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
       const migrate = (value: unknown, context: unknown) =>
-        runMigrations(chain, { value, context }, record.version ?? '', version);
+        live.runAs('user', () => runMigrations(chain, { value, context }, record.version ?? '', version));
       // `renameTargets` runs the migration on trial values. Give it copies, since a migration may mutate the context.
       const { codec } = live.types;
       const copy = () => codec.decode(codec.encode(data.context, String, live), live);
@@ -367,7 +261,7 @@ class Loader {
     xstate.setLogic(actor, logic, snapshot);
     if (data.status === 'active' && status !== 'active') this.#noteDropped(actor, declared, new Map());
     if (status !== 'active') this.#end(actor);
-    if (this.ended.has(actor)) return;
+    if (this.#ended.has(actor)) return;
 
     const nodes = xstate.activeNodes(resolved);
     const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
@@ -376,7 +270,7 @@ class Loader {
       else if (current.start.length > 0) this.toStart.push([actor, node, current.start]);
     }
     this.hasChanged ||= entered.length > 0;
-    if (live.timers.length + this.#records.length === 0) return;
+    if (this.#isLazy || live.timers.length + this.index.all.length === 0) return;
     if (this.#isSameCode && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
     const matches = matchMachine(machine, nodes, entered, {
       before: declared ?? [...nodes.flatMap(describeState), ...describeSpawns(machine)],
@@ -390,14 +284,17 @@ class Loader {
     this.#rebindChildren(actor, nodes, (id) => matches.get(id));
   }
 
-  child(actor: Actor, record: ChildRecord, { $lost, ...data }: Snapshot): void {
+  #loadChild(actor: Actor, record: ChildRecord): void {
     const live = this.#live;
+    const { $lost, $events, ...data } = live.types.codec.decode(record.data, live) as ChildData;
+    if ($events !== undefined) live.addDelayedEvents(actor, $events);
+    if (this.#isForStep) live.observe(actor);
     const parent = xstate.parentOf(actor) as Actor;
     const invoke = this.#invokes.get(record);
     const spawn = this.#spawns.get(record);
     const isDropped = invoke === null || (spawn === null && !record.hasEnded);
     if (record.hasEnded || isDropped || this.#isCutOff(parent)) this.#end(actor);
-    const hasEnded = this.ended.has(actor);
+    const hasEnded = this.#ended.has(actor);
     const src = String(invoke?.src ?? spawn ?? record.src);
     const logic = live.types.findLogic(live.machineAbove(actor), src);
     actor.src = src;
@@ -406,21 +303,24 @@ class Loader {
       xstate.link(
         actor,
         invoke ? invoke.systemId : (record.systemId ?? this.#findSystemId(actor, record, logic)),
-        invoke ? !!invoke.onSnapshot : record.isSynced === true,
+        this.#isForStep && (invoke ? !!invoke.onSnapshot : record.isSynced),
       );
-    if (record.slot !== undefined && !isDropped) childrenOf(parent)[invoke?.id ?? record.slot] = actor;
+    if (!this.#isLazy && record.slot !== undefined && !isDropped)
+      xstate.childrenOf(parent)[invoke?.id ?? record.slot] = actor;
     try {
       if (logic === undefined) throw new Error(`setup({ actors }) lacks "${src}"`);
       if ((xstate.machineOf(logic) === null) !== (record.value === undefined))
         throw new Error(`"${src}" has become another kind of actor`);
-      live.adopt(actor, logic, record.invocation);
-      if (record.value !== undefined) this.machine(actor, logic, record, data as Snapshot);
+      live.adopt(actor, logic, record);
+      const declared = this.details.declarations?.find(([key]) => key === record.declared)?.[1];
+      if (record.value !== undefined)
+        this.#loadMachine(actor, logic, { ...record, declared }, data as Snapshot);
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
       if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
       // The child has terminated and will never run again. Give it a stub logic that only preserves its snapshot.
       const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
-      live.children.set(actor, { logic: remains });
+      live.children.set(record.key, { actor, logic: remains, record });
       xstate.setLogic(actor, remains, { ...data, value: record.value } as never);
     }
     const snapshot = xstate.snapshotOf(actor);
@@ -429,11 +329,12 @@ class Loader {
       const get = refusing(() => new Unstorable(text));
       Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
     }
+    this.#start(actor);
   }
 
   #findSystemId(actor: Actor, record: ChildRecord, logic: AnyActorLogic | undefined): string | undefined {
     if (this.#isSameCode) return undefined;
-    this.#running ??= this.#records.filter(({ hasEnded }) => !hasEnded);
+    this.#running ??= this.index.all.filter(({ hasEnded }) => !hasEnded);
     const systemId = findAddedSystemId(this.#live.machineAbove(actor), record, logic, this.#running);
     if (systemId === undefined || this.#addedSystemIds.has(systemId)) return undefined;
     this.#addedSystemIds.add(systemId);
@@ -445,22 +346,20 @@ class Loader {
    * must stop too. The children of an actor that failed on its own keep running, as in XState.
    */
   #isCutOff(actor: Actor): boolean {
-    return (
-      this.ended.has(actor) && !this.#records.some(({ key, hasEnded }) => hasEnded && key === actor.sessionId)
-    );
+    return this.#ended.has(actor) && !this.#live.children.get(actor.sessionId)?.record?.hasEnded;
   }
 
   #end(actor: Actor): void {
-    this.ended.add(actor);
+    this.#ended.add(actor);
     xstate.markEnded(actor);
-    this.#live.cancel(actor);
+    if (!this.#isLazy) this.#live.cancel(actor);
   }
 
   /** Returns the declaration ids of a machine's running `after` timers, invocations and inline-spawned children. */
   #listRunning(actor: Actor): ReadonlySet<string> {
     const key = this.#live.keyOf(actor);
     const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
-    const children = this.#records.filter(({ parent, hasEnded }) => parent === key && !hasEnded);
+    const children = this.index.below(key).filter(({ hasEnded }) => !hasEnded);
     return new Set([
       ...timers.map(({ id }) => id as string),
       ...children.filter(({ isInvoked }) => isInvoked).map(({ id }) => id),
@@ -468,11 +367,7 @@ class Loader {
     ]);
   }
 
-  #noteDropped(
-    actor: Actor,
-    declared: MachineRecord['declared'],
-    matches: ReadonlyMap<string, string>,
-  ): void {
+  #noteDropped(actor: Actor, declared: Details['declared'], matches: ReadonlyMap<string, string>): void {
     const running = this.#listRunning(actor);
     for (const one of declared ?? [])
       if (running.has(one.id) && !matches.has(one.id)) this.dropped.push(formatDeclaration(one));
@@ -480,11 +375,11 @@ class Loader {
 
   #rebindTimers(actor: Actor, matches: ReadonlyMap<string, string>): void {
     const live = this.#live;
-    live.timers = live.timers.flatMap((timer) => {
-      if (timer.from !== live.keyOf(actor) || !isAfter(timer)) return timer;
-      const id = matches.get(timer.id as string);
-      return id === undefined ? [] : { ...timer, id, event: { type: id } };
-    });
+    const key = live.keyOf(actor);
+    const isOwn = (timer: TimerRecord) => timer.from === key && isAfter(timer);
+    live.timers = live.timers
+      .filter((timer) => !isOwn(timer) || matches.has(timer.id as string))
+      .map((timer) => (isOwn(timer) ? { ...timer, id: matches.get(timer.id as string) } : timer));
   }
 
   /** Links stored children to their declarations in the current code. They keep their idempotency keys. */
@@ -493,9 +388,7 @@ class Loader {
     nodes: readonly AnyStateNode[],
     follow: (id: string) => string | undefined,
   ): void {
-    const key = this.#live.keyOf(actor);
-    for (const record of this.#records) {
-      if (record.parent !== key) continue;
+    for (const record of this.index.below(this.#live.keyOf(actor))) {
       if (isSpawnedInline(record)) this.#spawns.set(record, follow(record.src) ?? null);
       if (!record.isInvoked) continue;
       const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === follow(record.id));
@@ -504,9 +397,36 @@ class Loader {
   }
 }
 
+/** A lazy `snapshot.children` is searched for this many reads of a child, and then filled. */
+const MAX_SEARCHES = 8;
+
+/** Returns the `snapshot.children` of a stored machine. It creates the refs to all children only if they are listed. */
+function createLazySlots(live: LiveActor, listRecords: () => readonly ChildRecord[]): Slots {
+  const slots: Slots = {};
+  let searches = 0;
+  const fill = () => {
+    for (const trap of Object.keys(traps)) Reflect.deleteProperty(traps, trap);
+    for (const record of listRecords())
+      if (record.slot !== undefined) define(slots, record.slot, live.findStored(record));
+    return slots;
+  };
+  const traps: ProxyHandler<Slots> = {
+    get(_, slot) {
+      if (++searches > MAX_SEARCHES) return Reflect.get(fill(), slot);
+      const record = listRecords().find((child) => child.slot === slot);
+      return record === undefined ? Reflect.get(slots, slot) : live.findStored(record);
+    },
+    has: (_, slot) => slot in fill(),
+    ownKeys: () => Reflect.ownKeys(fill()),
+    getOwnPropertyDescriptor: (_, slot) => Reflect.getOwnPropertyDescriptor(fill(), slot),
+    preventExtensions: () => Reflect.preventExtensions(fill()),
+  };
+  return new Proxy(slots, traps);
+}
+
 const NONE_SETTLED: Migration['settled'] = new Map();
 
-function isAfter({ id }: LiveTimer): boolean {
+function isAfter({ id }: TimerRecord): boolean {
   return id?.startsWith('xstate.after.') === true;
 }
 
@@ -590,11 +510,12 @@ function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly
   }
   for (const { id, src, systemId, input, onSnapshot } of node.invoke) {
     const logic = live.types.findLogic(machine, String(src));
-    if (logic === undefined || childrenOf(actor)[id] !== undefined || ids?.includes(id) === false) continue;
+    if (logic === undefined || xstate.childrenOf(actor)[id] !== undefined || ids?.includes(id) === false)
+      continue;
     hasStarted = true;
     const options = { id, src, systemId, input: evaluate(input), syncSnapshot: !!onSnapshot };
     const child = xstate.createChild(actor, logic, options);
-    childrenOf(actor)[id] = child;
+    xstate.childrenOf(actor)[id] = child;
     child.start();
   }
   return hasStarted;
