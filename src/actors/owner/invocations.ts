@@ -196,7 +196,7 @@ export class Invocations {
     const ended = [...actor.open.values()].filter(({ seenInCommit }) => seenInCommit !== actor.commits);
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
-    this.#host.executor.send(type: 'follow', name, isInvoking: wanted.length > 0, step );
+    this.#host.executor.send({ type: 'follow', name, isInvoking: wanted.length > 0, step });
     for (const open of ended) this.#stop(open);
     this.#dispatch();
     for (const child of unstarted) {
