@@ -14,7 +14,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The cluster has no leader, and takes no writes. Bring a majority of its nodes back.
+          summary: The cluster has no leader and cannot accept writes. Bring a majority of its nodes back.
       - alert: ActorumFrequentElections
         expr: max by (job) (changes(actorum_raft_term[15m])) > 4
         labels: { severity: warning }
@@ -126,4 +126,4 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} events are kept, because the code of their receivers does not know them."
+          summary: "{{ $value }} dead letters are waiting, because their receivers cannot handle them."

@@ -15,15 +15,19 @@ export const REPAIRS = {
   retry: {
     canGrow: true,
     done: 'retried',
-    help: 'let a suspended actor continue, and deliver dead letters again',
+    help: 'resume a suspended actor, and redeliver its dead letters',
   },
-  pause: { canGrow: false, done: 'paused', help: 'stop an actor: it refuses events, and its work waits' },
-  resume: { canGrow: true, done: 'resumed', help: 'let a paused or suspended actor continue' },
+  pause: {
+    canGrow: false,
+    done: 'paused',
+    help: 'pause an actor: it refuses events, and its timers and invocations are put on hold',
+  },
+  resume: { canGrow: true, done: 'resumed', help: 'resume a paused or suspended actor' },
   replace: {
     payload: { field: 'state', isRequired: true },
     canGrow: true,
     done: 'replaced',
-    help: 'set the state value, the context or both. No action runs',
+    help: 'set the state value, the context or both, without running any actions',
   },
   fire: {
     payload: { field: 'timer', isRequired: false },
@@ -31,11 +35,11 @@ export const REPAIRS = {
     done: 'fired a timer of',
     help: 'fire a timer now, by default the next one',
   },
-  discard: { canGrow: false, done: 'discarded the undelivered events of', help: 'delete the dead letters' },
+  discard: { canGrow: false, done: 'discarded the dead letters of', help: 'delete the dead letters' },
   migrate: {
     canGrow: false,
     done: 'migrated',
-    help: 'store an actor under the present code, so that its migrations can be removed. Earlier versions cannot read it then',
+    help: 'rewrite an actor for the current version, so that old migrations can be removed. Earlier versions can then no longer load it',
   },
 } as const satisfies Record<string, Definition & { readonly done: string; readonly help: string }>;
 

@@ -59,6 +59,13 @@ export default defineConfig({
       options: {
         detailedView: true,
         miniSearch: {
+          // Hyphenated words are also indexed whole, so that a search for an option finds that option.
+          options: {
+            tokenize: (text) => [
+              ...(text.match(/[\p{L}\d]+/gu) ?? []),
+              ...(text.match(/\w+(?:-\w+)+/g) ?? []),
+            ],
+          },
           searchOptions: {
             combineWith: 'AND',
             // Guides rank above generated pages and design notes.

@@ -118,7 +118,7 @@ export function countText(groups: readonly CountedGroup[], total: number): strin
 function remedyText({ status, error }: ActorSnapshot): string {
   if (status === 'paused') return 'resume it';
   if (error?.includes(' cannot be read by this code: '))
-    return 'deploy code that can read it, or replace its state';
+    return 'deploy compatible code, or replace its state';
   return 'deploy a fix and retry it, or replace its state';
 }
 
@@ -145,13 +145,13 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ['since', since === null ? [] : [`${age(since)} ago (${utcText(since)})`]],
     ['invocations', invocations.flatMap((one) => invocationLines(one, isHalted))],
     ['timers', timers.map(timerText)],
-    ['undelivered', undeliveredLines(snapshot)],
+    ['dead letters', undeliveredLines(snapshot)],
     ['takes', status === 'active' ? [takes.join(', ') || 'no events'] : []],
     ['version', version === null ? [] : [version]],
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
     ['output', output === undefined ? [] : [shortened(JSON.stringify(output), 2000)]],
     ['latest steps', steps.length === 0 ? [] : new Table(...steps.map(stepRow)).take().split('\n')],
-    ['to go on', isHalted ? [remedyText(snapshot)] : []],
+    ['to fix', isHalted ? [remedyText(snapshot)] : []],
   ];
   const lines = sections.flatMap(([name, all]) =>
     all.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`),
@@ -174,7 +174,7 @@ function invocationLines(
   { id, src, kind, key, ageMs, attempts, waiting, error, retryAt }: OpenInvocation,
   isHalted: boolean,
 ): readonly string[] {
-  const wait = retryAt === null ? 'waits for a slot' : `next attempt in ${span(retryAt - wallMs())}`;
+  const wait = retryAt === null ? 'waiting for a slot' : `next attempt in ${span(retryAt - wallMs())}`;
   const doing = isHalted ? 'stopped' : waiting ? wait : 'running';
   const name = id === src || src.startsWith('xstate.') ? id : `${src} as ${id}`;
   return [

@@ -39,37 +39,32 @@ import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('actors');
 
-const CHANGES = { ...REPAIRS, delete: { done: 'deleted', help: 'delete an actor with its history' } };
+const CHANGES = { ...REPAIRS, delete: { done: 'deleted', help: 'delete an actor and its history' } };
 type Change = keyof typeof CHANGES;
 
 const BASE = command(
   'actors',
-  'Finds, explains, repairs and deletes the actors of a running cluster. docs/runbook.md has recipes.',
+  'Lists, inspects, repairs and deletes the actors of a running cluster. See docs/runbook.md for common tasks.',
 )
   .usage('<action> [type] [id] --via <url> [options]')
   .argument('[words...]')
-  .option('--via <url>', 'the HTTP address of any node of "actorum serve"')
+  .option('--via <url>', 'HTTP address of any node in the cluster')
   .addOption(tokenFileOption())
   .addOption(tlsCaOption())
   .option('--value <state>', 'with replace: the new state, such as paid, shipping.packed or JSON')
   .option('--context <json>', 'with replace: the whole new context')
   .option(
     '--limit <n>',
-    'the most actors or steps; with check-upgrade, the most ids for each reason (default there: 20)',
+    'maximum number of actors or steps to show; with check-upgrade, of ids per reason (default: 20)',
     integer(1, 1e9),
   )
   .option(
     '--step-timeout-ms <n>',
-    `with check-upgrade: the deadline that the nodes have (default: ${DEFAULTS.stepTimeoutMs})`,
+    `with check-upgrade: the step timeout that the nodes use (default: ${DEFAULTS.stepTimeoutMs})`,
     integer(1, 45_000),
   )
-  .option(
-    '--timeout-s <n>',
-    'give up when a request has no answer for so many seconds',
-    number(0.1, 1800),
-    15,
-  )
-  .option('--json', 'print JSON; list and history print one object a line')
+  .option('--timeout-s <n>', 'request timeout in seconds', number(0.1, 1800), 15)
+  .option('--json', 'print JSON; list and history print one object per line')
   .optionsGroup('Filters:');
 
 for (const [name, { takes, help }] of Object.entries(FILTERS)) {
@@ -82,28 +77,28 @@ const ACTORS = BASE.option(
   'with this value in a field of meta.indexes; may be repeated',
   (text, earlier: string[] = []) => [...earlier, text],
 )
-  .option('--all', 'change all actors of the type, without a filter')
+  .option('--all', 'apply the action to all actors of the type')
   .addHelpText(
     'after',
     helpList('Actions:', [
       ['count [TYPE]', 'count actors by state, status and version'],
       ['list TYPE', 'list the actors that match the filters'],
-      ['show TYPE ID', 'explain an actor: its state and age, timers, invocations, error and latest steps'],
-      ['history TYPE ID', 'list its steps, oldest first'],
-      ['send TYPE ID EVENT', 'send an event: its type, or JSON'],
+      ['show TYPE ID', "show an actor's state, timers, invocations, error and recent steps"],
+      ['history TYPE ID', "list an actor's steps, oldest first"],
+      ['send TYPE ID EVENT', 'send an event, given as its type or as JSON'],
       ...Object.entries(CHANGES).map(
         ([name, { help }]) => [`${name} ${name === 'migrate' ? '[TYPE]' : 'TYPE'} [ID]`, help] as const,
       ),
       [
         'check-upgrade FILE...',
-        'load all stored actors under new code, and list what would wait or stop. It changes nothing',
+        'dry run: load all stored actors with new code, and report incompatible actors and dropped work',
       ],
     ]),
   )
   .addHelpText(
     'after',
     `
-Without its [ID], an action changes all actors that match the filters.
+If you omit [ID], the action applies to all actors that match the filters.
 
 Examples:
   npx actorum actors list order --state charging --older-than 10m --via http://127.0.0.1:7070
@@ -112,7 +107,7 @@ Examples:
   npx actorum actors retry order --status error --via http://127.0.0.1:7070
   npx actorum actors check-upgrade order.ts --via http://127.0.0.1:7070
 
-Exit status: 0 done, 1 not done, or an actor has refused or would not fit, 2 wrong usage.`,
+Exit status: 0 success, 1 failure (including a refused change or an incompatible actor), 2 invalid usage.`,
   );
 
 type Options = Given<typeof ACTORS> & Pick<ActorFilter, FilterName>;
@@ -208,7 +203,7 @@ function checkedAction(word: string | undefined, operands: readonly string[], gi
 function sessionOf(given: Options): Session {
   const { via, olderThan } = given;
   if (via === undefined)
-    throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
+    throw new UsageError('--via is missing', 'pass the address of a node, such as http://127.0.0.1:7070');
   // "30" would mean milliseconds, and select nearly all actors.
   if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(`${olderThan}`)))
     throw new UsageError(`--older-than is "${olderThan}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
@@ -254,7 +249,9 @@ async function typesOf({ address, given }: Session): Promise<readonly string[]> 
     body: { text: error.message },
   }));
   if (!isFields(body) || !Array.isArray(body.types))
-    throw new NotDone(`${address.url}: ${(isFields(body) && body.text) || 'no node answers there'}`);
+    throw new NotDone(
+      `${address.url}: ${(isFields(body) && body.text) || 'no node responds at that address'}`,
+    );
   // Its cluster may still have actors, so "0 actors" or "all fit" could be false.
   if (body.types.length === 0)
     throw new NotDone(`${address.url} runs no machines; ask a node that was started with --actors FILE`);
@@ -339,7 +336,7 @@ async function send({ cluster, print }: Session, type: string, id: string, text:
 }
 
 function objectIn(name: string, text: string): object {
-  let problem = 'it is no object';
+  let problem = 'it is not an object';
   try {
     const value: unknown = JSON.parse(text);
     if (isFields(value)) return value;
@@ -371,7 +368,7 @@ async function repairOne(
 ): Promise<boolean> {
   const filter = [...SELECTORS, 'all' as const, 'limit' as const].find((one) => given[one] !== undefined);
   if (filter !== undefined)
-    throw new UsageError(`${flagOf(filter)} does not work with an id`, 'leave one of the two out');
+    throw new UsageError(`${flagOf(filter)} does not work with an id`, 'remove one of them');
   const actor: ClusterActor = cluster.actor(type, id);
   if (name === 'delete') {
     // The cluster would also confirm the deletion of a misspelled id.

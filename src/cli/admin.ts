@@ -33,34 +33,34 @@ const warn = warnAs('admin');
 
 const ADMIN = command(
   'admin',
-  'Shows or changes the members of a running cluster, which keeps serving clients. "recover" brings back a cluster that has lost its majority for good: it takes the data directories of stopped nodes instead of --via.',
+  'Shows or changes the members of a running cluster without downtime. "recover" rebuilds a cluster that has permanently lost its majority; it works on the data directories of stopped nodes instead of --via.',
 )
   .usage('<action> [nodes] --via <url> [options]')
   .argument('[words...]')
-  .option('--via <url>', 'the HTTP address of any node of "actorum serve"')
+  .option('--via <url>', 'HTTP address of any node in the cluster')
   .addOption(tokenFileOption())
   .addOption(tlsCaOption())
   .option('--learner', 'with add: leave the nodes as learners, which receive the log but do not vote')
-  .option('--local', 'with members: show what the asked node itself knows, even without a leader')
+  .option('--local', "with members: show the --via node's own view, which works without a leader")
   .option('--timeout-s <n>', 'give up after this many seconds', seconds, 60)
-  .option('--accept-data-loss', 'with recover: change the directory. Acknowledged writes may be lost')
+  .option('--accept-data-loss', 'with recover: perform the recovery. Acknowledged writes may be lost')
   .option('--json', 'print the final members as JSON, or {"error": {"code", "text"}}')
   .addHelpText(
     'after',
     helpList('Actions:', [
-      ['init', 'found a new cluster whose nodes run with --manual-init. All first members must be running'],
-      ['members', "show voters, learners, the leader, and how far each node's log reaches"],
+      [
+        'init',
+        'bootstrap a new cluster of nodes started with --manual-init. All initial members must be running',
+      ],
+      ['members', "show the voters, learners and leader, and each node's replication progress"],
       [
         'add NODE...',
-        'add nodes as learners, wait until they have caught up, then make them voters. They must be running. A new node of "actorum serve --join" adds itself',
+        'add running nodes as learners, and promote them to voters once they have caught up. Nodes started with "actorum serve --join" add themselves',
       ],
       ['remove NODE...', 'remove nodes; the leader may be one of them. Stop their processes afterwards'],
       ['replace OLD,… NEW,…', 'add new nodes, wait until they have caught up, then swap all in one change'],
       ['transfer NODE', 'make this voter the leader'],
-      [
-        'compact',
-        'return the space of deleted data to the file system, on the node of --via. It keeps serving',
-      ],
+      ['compact', 'release unused disk space on the --via node, without downtime'],
       [
         'recover DIR...',
         'compare the data directories of stopped nodes, and say which log is the longest and what may be lost. With --accept-data-loss, that node becomes the only member of a new cluster',
@@ -76,9 +76,9 @@ Examples:
   npx actorum admin remove n3 --via http://127.0.0.1:7070
   npx actorum admin recover data/n1 data/n2                    (all nodes stopped; the others are lost)
 
-The conflict store has the actions members, add and remove (docs/conflict-store.md).
+The conflict store supports members, add and remove (docs/conflict-store.md).
 
-Exit status: 0 done, 1 not done, 2 wrong usage. Every command is safe to repeat.`,
+Exit status: 0 success, 1 failure, 2 invalid usage. Every command is safe to repeat.`,
   );
 
 const ACTIONS = ['members', 'add', 'remove', 'replace', 'transfer', 'recover', 'init', 'compact'] as const;
@@ -101,7 +101,7 @@ function readOptions(args: readonly string[]) {
       throw new UsageError(`${flagOf(option)} does not work with ${action}`, `it works with ${only} only`);
   }
   if (given.via === undefined) {
-    throw new UsageError('--via is missing', 'name the address of a node, such as http://127.0.0.1:7070');
+    throw new UsageError('--via is missing', 'pass the address of a node, such as http://127.0.0.1:7070');
   }
   return {
     action,
@@ -122,11 +122,11 @@ function recoverOptions(
     const option = json ? '--json' : '--via';
     throw new UsageError(
       `${option} does not work with recover`,
-      'name the data directories of stopped nodes',
+      'pass the data directories of stopped nodes',
     );
   }
   if (directories.length > 0) return { directories, acceptsLoss: acceptDataLoss === true };
-  throw new UsageError('recover needs a directory', 'name the data directories of all nodes that are left');
+  throw new UsageError('recover needs a directory', 'pass the data directories of all remaining nodes');
 }
 
 /**
@@ -210,7 +210,7 @@ type NodeAnswer =
 
 /** Carries out an action that concerns only the asked node. */
 function postToNode(options: AdminOptions): Promise<NodeAnswer> {
-  if (options.action === 'compact') progress()('copying the data of the node');
+  if (options.action === 'compact') progress()("copying the node's data");
   return askNode(options, options.action, {});
 }
 
@@ -237,7 +237,7 @@ async function askNode(
     throw new AdminError(0, `${error.message}; the node may still complete it`);
   });
   if (status === 200) return body as NodeAnswer;
-  const { code = 0, text = `the node has answered with ${status}` } = isFields(body) ? body : {};
+  const { code = 0, text = `the node responded with ${status}` } = isFields(body) ? body : {};
   throw new AdminError(Number(code), String(text));
 }
 
@@ -246,8 +246,9 @@ function describe(answer: NodeAnswer): string {
     return answer.nodes
       .map((name) => (answer.unreachable.includes(name) ? `${name}  member, unreachable` : `${name}  member`))
       .join('\n');
-  if ('founded' in answer) return answer.founded ? 'The cluster is founded.' : 'The cluster exists already.';
-  return `The files of the node had ${formatBytes(answer.beforeBytes)}, and now have ${formatBytes(answer.afterBytes)}.`;
+  if ('founded' in answer)
+    return answer.founded ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
+  return `Compacted the node's files from ${formatBytes(answer.beforeBytes)} to ${formatBytes(answer.afterBytes)}.`;
 }
 
 async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {
@@ -275,7 +276,7 @@ async function membersNow(transport: Transport, { isLocal, timeoutMs }: AdminOpt
     const members = await fetchMembers(transport, [null], isLocal);
     if (typeof members !== 'string') return members;
     if (transport.nowMs() >= endMs) {
-      throw new AdminError(0, `${members}; --local shows what the node itself knows, without a leader`);
+      throw new AdminError(0, `${members}; --local shows the node's own view, which needs no leader`);
     }
     await transport.sleep(100);
   }
@@ -314,7 +315,7 @@ function table(members: Members): string {
           ? ', joining'
           : '';
     const held = Object.hasOwn(match, name) ? `log up to ${match[name]}` : '';
-    const loss = recovering.includes(name) ? ', does not count until it has the log that it lost' : '';
+    const loss = recovering.includes(name) ? ', not voting until it has recovered its log' : '';
     const absence = members.unreachable?.includes(name) ? ', unreachable' : '';
     return `${name.padEnd(width)}  ${`${role}${note}`.padEnd(15)}  ${held}${loss}${absence}`.trimEnd();
   });

@@ -34,18 +34,18 @@ const withFile = (name: string, description: string) =>
 Example:
   npx actorum ${name} http://127.0.0.1:7070 backup.jsonl
 
-Exit status: 0 done, 1 not done, 2 wrong usage.`,
+Exit status: 0 success, 1 failure, 2 invalid usage.`,
     );
 
 const BACKUP = withFile(
   'backup',
-  'Copies a running cluster into a file, as it is at one moment: keys, and actors with their timers, open invocations, outbox, history and idempotency records. The cluster keeps serving clients. The file appears only when it is complete and its checksum is right.',
+  'Saves a consistent snapshot of a running cluster: keys, and actors with their timers, running invocations, outbox, history and idempotency records. The cluster keeps serving clients. The file appears only once it is complete and its checksum has been verified.',
 );
 
 const RESTORE = withFile(
   'restore',
-  'Writes a backup into a running cluster, which must be empty. It is all or nothing: clients get 503 until it is complete, and after a failure or an interruption the cluster is empty again.',
-).option('--without-keys', 'restore only the actors; PostgreSQL holds no keys');
+  'Restores a backup into an empty, running cluster. The restore is atomic: clients receive 503 until it is complete, and a failure or interruption leaves the cluster empty.',
+).option('--without-keys', 'restore only the actors; required on PostgreSQL if the backup contains keys');
 
 /** Resolves with the exit code. @throws UsageError */
 export async function backupCommand(args: readonly string[]): Promise<number> {
@@ -100,7 +100,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   const [url, file] = given.operands;
   const address = readHttpAddress('URL', url, given);
   if (!existsSync(file))
-    throw new UsageError(`there is no file "${file}"`, 'name a file that "actorum backup" has written');
+    throw new UsageError(`there is no file "${file}"`, 'pass a file written by "actorum backup"');
   const progress = new Progress();
   let content: BackupContent;
   try {
@@ -119,7 +119,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   let isEnding = false;
   try {
     const { body: node } = await requestJson(`${address.url}/health`, address);
-    if (!isFields(node)) throw new Error('no node answers there');
+    if (!isFields(node)) throw new Error('no node responds at that address');
     const load = async (records: readonly string[]) => {
       await send(address, {
         id,
@@ -133,7 +133,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
       parts += 1;
     };
     const { sha256 } = await readParts(file, load, (share) => progress.show(() => `restored ${share}`));
-    if (sha256 !== content.sha256) throw new Error(`${file} has changed meanwhile`);
+    if (sha256 !== content.sha256) throw new Error(`${file} changed during the restore`);
     isEnding = true;
     await send(address, { id, action: 'end', parts, index: content.index });
     progress.end();
@@ -141,7 +141,8 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     return 0;
   } catch (error) {
     progress.end();
-    if (isEnding) return fail('restore', address.url, error, 'the cluster has all of the backup or nothing');
+    if (isEnding)
+      return fail('restore', address.url, error, 'the backup was restored either completely or not at all');
     // Without this, the leader aborts the restore a little later.
     if (parts > 0) await send(address, { id, action: 'abort' }, 0).catch(() => {});
     return fail('restore', address.url, error, 'nothing is restored');
@@ -201,7 +202,7 @@ const sizeText = (bytes: number) =>
 
 function reasonIn(body = ''): string {
   const answer = parseJson(body);
-  return isFields(answer) ? String(answer.text) : 'no node answers there';
+  return isFields(answer) ? String(answer.text) : 'no node responds at that address';
 }
 
 function fail(command: string, subject: string, error: unknown, result?: string): number {

@@ -17,14 +17,18 @@ const OVERVIEW_FORMATS = FORMATS.filter(({ showsOverviews }) => showsOverviews).
 
 const CHARTS = command(
   'charts',
-  "Draws the XState machines that a module exports. It may be TypeScript or JavaScript. Nothing is sent anywhere. Without a file, it draws the charts that Actorum's own protocols are made of.",
+  "Draws the XState machines exported by a TypeScript or JavaScript module. Everything runs locally. Without a file, it draws Actorum's own protocol charts.",
 )
   .usage('[options] [file... | name...]')
   .argument('[source...]')
-  .option('--out <dir>', 'write a file for each machine, named by its id, instead of everything to stdout')
-  .option('--format <format>', '(default: svg with --out, and mermaid without)', choice(FORMAT_NAMES))
+  .option('--out <dir>', 'write one file per machine, named after its id, instead of printing to stdout')
+  .option(
+    '--format <format>',
+    'output format (default: svg with --out, otherwise mermaid)',
+    choice(FORMAT_NAMES),
+  )
   .option('--overview', `only the transitions that change the state (for ${OVERVIEW_FORMATS.join(', ')})`)
-  .option('--watch', 'draw again whenever a module in the folder of the file changes')
+  .option('--watch', "redraw whenever a module in the file's folder changes")
   .addHelpText(
     'after',
     helpList(
@@ -60,7 +64,7 @@ export async function chartsCommand(args: readonly string[]): Promise<number> {
   const format = FORMATS.find((one) => one.name === name);
   if (given.overview && format?.showsOverviews === false) {
     throw new UsageError(
-      `--overview does not go with --format ${name}`,
+      `--overview does not work with --format ${name}`,
       `it takes --format ${OVERVIEW_FORMATS.join(', ')}`,
     );
   }
@@ -105,7 +109,7 @@ async function subjectsIn(path: string): Promise<readonly Subject[]> {
   if (machines.length > 0) return machines;
   const names = Object.entries(exported).map(([name, value]) => `${name} (${typeof value})`);
   throw new UsageError(
-    `${path} exports no machine of XState 5`,
+    `${path} does not export an XState 5 machine`,
     `it exports ${names.length === 0 ? 'nothing' : names.join(', ')}`,
   );
 }
@@ -134,7 +138,7 @@ function write(folder: string, files: readonly OutputFile[]): void {
     const reason = messageOf(error);
     throw new UsageError(
       `--out is "${folder}", which cannot be written to: ${reason}`,
-      'name another folder',
+      'choose another folder',
     );
   }
 }

@@ -230,7 +230,7 @@ export function upgradeText(
   for (const { type, count } of missingTypes)
     lines.push(`${type}, ${actors(count)}: the cluster runs this type, and ${code} lacks it`);
   if (isCutOff)
-    lines.push(`The check has ended early, because ${MAX_OVERDUE} actors have passed the deadline.`);
+    lines.push(`The check stopped early because ${MAX_OVERDUE} actors exceeded the step timeout.`);
   const verdict =
     unfit === 0
       ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`

@@ -24,17 +24,17 @@ const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)
 
 const CHECK = command(
   'check',
-  `Tries every order of events, messages, timers and results in a few durable actors, or in a protocol of Actorum. If a property can break, it prints the fewest steps that lead there.
+  `Explores every order of events, messages, timers and results in a few durable actors, or in one of Actorum's protocols. If a property can be violated, it prints the shortest counterexample.
 
-The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with limits for what happens in one run.`,
+The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with options that bound the search.`,
 )
   .usage('<file | protocol> [options]')
   .argument('[subject...]')
-  .option('--actors <file>', 'the same as the file alone')
-  .option('--max-states <n>', 'stop after so many states', integer(0, Number.MAX_SAFE_INTEGER))
-  .option('--seconds <n>', 'stop after so many seconds', integer(0, Number.MAX_SAFE_INTEGER))
-  .option('--jobs <n>', 'threads that search (default: one for each core)', integer(1, 1024))
-  .option('--test <file>', 'write a test for vitest that fails until the system is fixed')
+  .option('--actors <file>', 'alternative way to pass the file')
+  .option('--max-states <n>', 'stop after exploring this many states', integer(0, Number.MAX_SAFE_INTEGER))
+  .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
+  .option('--jobs <n>', 'number of search threads (default: one per core)', integer(1, 1024))
+  .option('--test <file>', 'write the counterexample as a Vitest test')
   .option('--json', 'print the result as JSON only');
 for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
 for (const { name, purpose, limits } of PROTOCOLS) {
@@ -50,7 +50,7 @@ Examples:
   npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
-Exit status: 0 all properties hold, 1 one does not, 2 the search was cut off, or wrong usage.`,
+Exit status: 0 all properties hold, 1 a property is violated, 2 incomplete search or invalid usage.`,
 );
 
 /** More threads would mostly repeat each other's work. */
@@ -193,7 +193,7 @@ function describeSearch({ name, modelOf }: Protocol, limits: { readonly [name: s
 async function scenariosIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
   if (given[0] !== undefined) {
     throw new UsageError(
-      `--${given[0]} is a limit of a protocol`,
+      `--${given[0]} applies only to the built-in protocols`,
       `leave it out; ${path} sets its own limits`,
     );
   }
@@ -240,7 +240,7 @@ function isModel(value: unknown): value is Model {
 /** How far the search is, in one line. */
 function progressText({ states, depth, open, bytes }: SearchProgress, seconds: number): string {
   const rate = formatNumber(Math.round(states / seconds));
-  return `${formatNumber(states)} states, ${rate} a second, ${depth} steps deep, ${formatNumber(open)} open, ${Math.round(bytes / 1e6)} MB`;
+  return `${formatNumber(states)} states, ${rate} states/s, ${depth} steps deep, ${formatNumber(open)} queued, ${Math.round(bytes / 1e6)} MB`;
 }
 
 /** `1 step`, `2 steps`. @param things their name in the plural */
@@ -259,8 +259,8 @@ function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: nu
     return `${name}: ${model.properties.length === 0 && model.builtIn ? 'no failure, but also no properties' : 'all properties hold'}
 ${claims.join('\n')}
 
-Explored everything that can happen: ${size}
-Limits: ${bounds}. A run with more of them may still break a property.
+Explored all reachable states: ${size}
+Limits: ${bounds}. A run beyond these limits may still violate a property.
 `;
   }
   if (verdict === 'unknown') {
@@ -269,22 +269,22 @@ Limits: ${bounds}. A run with more of them may still break a property.
         ? `Every run of up to ${amount(Math.max(0, depth - 1), 'steps')} is covered.`
         : 'The properties "always" and "sometimes" hold; the search for runs that break "eventually" was not completed.';
     return `${name}: no violation so far, but the search was cut off: ${size}
-${covered} If it seems to have no end: docs/test-your-actors.md, "When it does not end".
+${covered} See "If the check does not finish" in docs/test-your-actors.md.
 `;
   }
   if (violation === null) {
     return `${name}: never happens: ${property}
-No state has it, and all were explored: ${size}
-Is an event missing that leads there?
+No reachable state satisfies it: ${size}
+Is the scenario missing an event?
 `;
   }
   const isProperty = model.properties.some((one) => one.name === property);
   const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
   const trace = formatTrace(model, result);
-  const hint = violation.trace.length === 0 ? '' : ' --test FILE makes a test of these steps.';
+  const hint = violation.trace.length === 0 ? '' : ' --test FILE saves these steps as a test.';
   return `${name}: ${what}: ${String(property).replace(/\s+/g, ' ')}
 
-${trace === '' ? 'This is so at the start.' : trace}
+${trace === '' ? 'This happens in the initial state.' : trace}
 
 Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).${hint}
 `;

@@ -36,7 +36,7 @@ const helpWidth = () => Math.min(process.stdout.columns || 120, 120);
 export function command(name: string, description: string) {
   return new Command(`actorum ${name}`.trim())
     .description(description)
-    .helpOption('-h, --help', 'print this text')
+    .helpOption('-h, --help', 'show this help')
     .exitOverride()
     .configureOutput({ outputError() {}, getOutHelpWidth: helpWidth })
     .configureHelp({
@@ -132,7 +132,7 @@ function usageError(definition: CommandUnknownOpts, { code, message }: Commander
     case 'commander.optionMissingArgument':
       return new UsageError(`${first} needs a value`, hint);
     case 'commander.conflictingOption':
-      return new UsageError(`${first} does not work with ${second}`, 'leave one of the two out');
+      return new UsageError(`${first} does not work with ${second}`, 'remove one of them');
     case 'commander.missingArgument':
       return new UsageError(
         `the ${first} is missing`,
@@ -205,10 +205,9 @@ export const seconds = number(0.1, 24 * 60 * 60);
 export const tokenFileOption = () =>
   new Option(
     '--token-file <file>',
-    "a file with the token of the node, or the node's own token file (default: $ACTORUM_TOKEN)",
+    "file containing an access token, or the node's own token file (default: $ACTORUM_TOKEN)",
   );
-export const tlsCaOption = () =>
-  new Option('--tls-ca <file>', "the certificate of the CA that has signed the node's");
+export const tlsCaOption = () => new Option('--tls-ca <file>', 'CA certificate for verifying the node');
 
 /** `--data-dir` for `dataDir`, and `--tls-key` for `tls.key`. */
 export const flagOf = (field: string) => `--${field.replace(/\.|(?=[A-Z])/g, '-').toLowerCase()}`;

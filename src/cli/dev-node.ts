@@ -49,7 +49,7 @@ export class DevNode {
       }),
     );
     this.loaded = this.#next<Loaded>().then(
-      (loaded) => loaded ?? { problem: 'the process has ended while it loaded the code' },
+      (loaded) => loaded ?? { problem: 'the process exited while loading the code' },
     );
   }
 

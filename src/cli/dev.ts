@@ -34,24 +34,21 @@ const STOP_TIMEOUT_MS = 1000;
 
 const DEV = command(
   'dev',
-  'Runs the XState machines of a module as durable actors, with the console. When you save the module or a file that it imports, the new code takes over, and the actors stay. If it cannot be loaded, the old code runs on.',
+  "Runs a module's XState machines as durable actors, with the console. Saving the module or one of its imports reloads the code and preserves the actors. If the new code fails to load, the old code keeps running.",
 )
   .argument('<file...>')
-  .option('--http <address>', 'the address for applications and the console', DEFAULTS.http)
-  .option(
-    '--data-dir <dir>',
-    'the directory for the actors; delete it to start afresh (default: actorum-data/n1)',
-  )
+  .option('--http <address>', 'listen address for the HTTP API and the console', DEFAULTS.http)
+  .option('--data-dir <dir>', 'data directory; delete it to start over (default: actorum-data/n1)')
   .option('--store <url>', 'keep the actors in PostgreSQL: postgres://…')
   .option(
     '--allow-origin <origin>',
-    'pages that may use the node, such as http://localhost:5173; may be repeated',
+    'allow cross-origin requests from this origin, such as http://localhost:5173; may be repeated',
     repeated,
   )
-  .option('--allow-host <name>', 'names under which the node may be reached; may be repeated', repeated)
+  .option('--allow-host <name>', 'accept requests for this host name; may be repeated', repeated)
   .option(
     '--inspect',
-    `let a debugger reach your code, at ${formatHostAndPort(INSPECTOR)}; time at a breakpoint does not count`,
+    `listen for a debugger at ${formatHostAndPort(INSPECTOR)}; deadlines are paused at breakpoints`,
   )
   .option('--open', 'open the console in your browser')
   .addHelpText(
@@ -101,7 +98,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
 ${code.types.map((type) => `Actors   ${url}/actors/${encodeURIComponent(type)}/ID`).join('\n')}
 Process  ${reloader.pid}
 
-Save ${files.join(' or ')} to reload; the actors stay. Ctrl-C stops it.
+Save ${files.join(' or ')} to reload; actors are preserved. Press Ctrl-C to stop.
 `);
     if (open) openBrowser(reloader.consoleUrl);
     await interrupted;
@@ -180,7 +177,7 @@ class Reloader {
     void node.ended.then(() => {
       this.#nodes.delete(node);
       if (node !== this.#current || this.#isStopped) return;
-      this.#lose('the node has ended, and starts again');
+      this.#lose('the node exited and is restarting');
       this.#saves.next();
     });
     return node;
@@ -208,7 +205,7 @@ class Reloader {
       const named = [...loaded.problem.matchAll(/([^\s(]+):\d+:\d+/g)].map(([, file = '']) => resolve(file));
       this.#watch([...this.#files, ...named]);
       process.stderr.write(
-        `✕ ${loaded.problem}\n${this.#current === null ? '' : '  The previous code runs on.\n'}`,
+        `✕ ${loaded.problem}\n${this.#current === null ? '' : '  The previous code is still running.\n'}`,
       );
     } else if (await this.#takeOver(node, loaded)) {
       process.stdout.write(
@@ -269,7 +266,12 @@ async function forward(reloader: Reloader, asked: IncomingMessage, answer: Serve
   };
   if (asked.socket.destroyed) return;
   if (target === null)
-    return fail(503, ERROR.temporarilyUnavailable, false, 'the node has ended; its terminal says why');
+    return fail(
+      503,
+      ERROR.temporarilyUnavailable,
+      false,
+      'the node has exited; see its terminal for the reason',
+    );
   const { method, url: path } = asked;
   const passed = request(
     target,
@@ -286,7 +288,7 @@ async function forward(reloader: Reloader, asked: IncomingMessage, answer: Serve
     },
   );
   passed.on('error', ({ message }) =>
-    fail(504, ERROR.timeout, 'unknown', `the node does not answer: ${message}`),
+    fail(504, ERROR.timeout, 'unknown', `the node is not responding: ${message}`),
   );
   answer.on('close', () => passed.destroy());
   asked.pipe(passed);

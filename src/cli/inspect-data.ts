@@ -13,7 +13,7 @@ import { command, parse } from './command.ts';
 
 const INSPECT_DATA = command(
   'inspect-data',
-  "Shows what the data directory of a node holds, and verifies the checksum of every record: the node's identity, term and vote, log, checkpoint, a partly received snapshot, and the items of the conflict store. It changes nothing. Stop the node first, or inspect a copy.",
+  "Shows the contents of a node's data directory and verifies every record's checksum. This covers the node's identity, term and vote, log, checkpoint, any partially received snapshot, and conflict-store items. The directory is not modified. Stop the node first, or inspect a copy.",
 )
   .argument('<directory>')
   .option('--json', 'print one JSON object')
@@ -32,7 +32,7 @@ export async function inspectDataCommand(args: readonly string[]): Promise<numbe
   if (given === null) return 0;
   const [directory] = given.operands;
   if (directory === '')
-    throw new UsageError('the path of the directory is empty', 'name the --data-dir of a node');
+    throw new UsageError('the path of the directory is empty', "pass a node's --data-dir");
   const inspection = await inspectDirectory(directory);
   process.stdout.write(given.json ? `${JSON.stringify(inspection)}\n` : textOf(directory, inspection));
   return inspection.damage.length === 0 ? 0 : 1;
@@ -44,7 +44,7 @@ export async function inspectDataCommand(args: readonly string[]): Promise<numbe
  */
 export async function inspectDirectory(directory: string): Promise<Inspection> {
   if (!existsSync(directory)) {
-    throw new UsageError(`${directory} does not exist`, 'name the --data-dir of a node');
+    throw new UsageError(`${directory} does not exist`, "pass a node's --data-dir");
   }
   try {
     const holder = holderOf(directory);
@@ -56,7 +56,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     }
     const files = ['data.mdb', 'journal.0', 'journal.1'].map((name) => join(directory, name));
     if (!files.some((file) => existsSync(file))) {
-      throw new UsageError(`${directory} contains no data of a node`, 'name the --data-dir of a node');
+      throw new UsageError(`${directory} is not an Actorum data directory`, "pass a node's --data-dir");
     }
     // LMDB cannot open an empty file. Until the first checkpoint, all data is in the journals.
     if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
@@ -129,7 +129,7 @@ function describeState(
   line('term', `${term}, ${votedFor === null ? 'no vote' : `voted for ${votedFor}`}`);
   line('log', last === base.index ? `empty, after ${base.index}` : `${base.index + 1} to ${last}`);
   if (base.index > 0) line('log base', `${base.index} in term ${base.term}`);
-  if (recovering) line('  recovering', 'the node had lost entries, and has not got all of them back');
+  if (recovering) line('  recovering', 'the node lost entries and has not recovered all of them yet');
   for (const { term: of, from } of terms) line(`  term ${of}`, `from ${from}`);
   if (checkpoint !== null) {
     const { voters, outgoing, learners } = checkpoint.membership;

@@ -13,14 +13,14 @@ const warn = warnAs('inspect');
 
 const INSPECT = command(
   'inspect',
-  `Plays a recorded run in the browser, like a video: who leads, which nodes are down or cut off, and the messages on their way; below, each actor's chart, context and events. node, sim and test record a run with --trace FILE, and show it live with --inspect.
+  `Replays a recorded run in the browser. It shows the leader, crashed and partitioned nodes, messages in flight, and each actor's chart, context and events. The node, sim and test commands record a run with --trace FILE, or show it live with --inspect.
 
-With the HTTP addresses of nodes of "actorum serve", it shows the running cluster live. Each node sends everything that it does, which costs it some time; all of them together also show the messages between them.`,
+Given the HTTP addresses of running nodes, it shows the cluster live, which adds some load to each node. Pass all nodes to see the messages between them.`,
 )
   .usage('[options] <file | url...>')
   .argument('[source...]')
-  .option('--port <n>', 'serve the page on this port of 127.0.0.1 (default: any that is free)', port)
-  .option('--out <file>', 'write one HTML file that shows the run anywhere, without a server')
+  .option('--port <n>', 'serve the page on this port of 127.0.0.1 (default: any free port)', port)
+  .option('--out <file>', 'write a self-contained HTML file instead of serving the page')
   .addOption(tokenFileOption())
   .addOption(tlsCaOption())
   .addHelpText(

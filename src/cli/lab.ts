@@ -19,22 +19,26 @@ const LAB = command(
   "The clocks lab: see how clock skew loses a write that was acknowledged, and which strategies prevent it. Every strategy runs the same schedules, on the store's own clocks and registers, in virtual time.",
 )
   .argument('[experiment...]')
-  .option('--strategy <a,b,…>', 'only these strategies (default: all)', choices('--strategy', STRATEGY_NAMES))
+  .option(
+    '--strategy <a,b,…>',
+    'run only these strategies (default: all)',
+    choices('--strategy', STRATEGY_NAMES),
+  )
   .option('--skew-ms <n>', 'how far the fast clock is ahead, in milliseconds', integer(0, 3_600_000), 500)
   .option(
     '--epsilon-ms <n>',
     'the ε of commit-wait: the largest clock error that it assumes; each write waits twice as long (default: --skew-ms)',
     integer(0, 3_600_000),
   )
-  .option('--nodes <n>', 'nodes in the schedules, 2 to 20', integer(2, 20), 3)
-  .option('--seed <n>', 'chooses which clock is wrong, and the times', seed, 1)
-  .option('--out <file>', 'write the report: one HTML file that needs nothing else')
+  .option('--nodes <n>', 'number of nodes, 2 to 20', integer(2, 20), 3)
+  .option('--seed <n>', 'random seed for the timing and the choice of skewed clock', seed, 1)
+  .option('--out <file>', 'write a self-contained HTML report')
   .option('--figures <dir>', 'write the figures and tables of docs/clocks.md')
   .option(
     '--details',
     'print lost writes, acknowledgements and siblings for every experiment, not only skew-loss and tombstone',
   )
-  .option('--json', 'print the raw data as JSON, and nothing else')
+  .option('--json', 'print only the raw data, as JSON')
   .addHelpText(
     'after',
     helpList(
@@ -52,7 +56,7 @@ const LAB = command(
   .addHelpText(
     'after',
     `
-The same options give the same bytes. Exit code: 0 every verdict is what theory says, 1 one is not, 2 wrong usage.
+The output is deterministic. Exit status: 0 all verdicts match the theory, 1 a verdict does not, 2 invalid usage.
 
 Examples:
   npx actorum lab
@@ -95,7 +99,7 @@ export async function labCommand(args: readonly string[]): Promise<number> {
   if (out !== undefined) {
     write('--out', dirname(out), [{ file: basename(out), text: page(results) }]);
     lines.push(`report: ${out}`);
-  } else lines.push(`See it drawn: npx actorum lab ${[...args, '--out lab.html'].join(' ')}`);
+  } else lines.push(`For an HTML report: npx actorum lab ${[...args, '--out lab.html'].join(' ')}`);
   if (figures !== undefined) {
     const files = [...figuresOf(results), { file: 'tables.md', text: tablesOf(results) }];
     write('--figures', figures, files);

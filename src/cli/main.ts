@@ -26,7 +26,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       exits: true,
     },
     actors: {
-      summary: 'find, explain, repair and delete actors, and try new code on them before a deploy',
+      summary: 'list, inspect, repair and delete actors, or check new code before a deploy',
       load: async () => (await import('./actors.ts')).actorsCommand,
       exits: true,
     },
@@ -35,11 +35,11 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       load: async () => (await import('./admin.ts')).adminCommand,
     },
     backup: {
-      summary: 'copy the data of a running cluster into a file',
+      summary: 'back up a running cluster to a file',
       load: async () => (await import('./backup.ts')).backupCommand,
     },
     restore: {
-      summary: 'write a backup into a running cluster',
+      summary: 'restore a backup into an empty cluster',
       load: async () => (await import('./backup.ts')).restoreCommand,
     },
     'inspect-data': {
@@ -49,7 +49,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
   },
   'Test:': {
     sim: {
-      summary: 'simulate a whole cluster in one process, in virtual time; a seed repeats a run exactly',
+      summary: 'simulate a cluster in virtual time, reproducibly from a seed',
       load: async () => (await import('./sim.ts')).simCommand,
     },
     check: {
@@ -58,16 +58,15 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       exits: true,
     },
     test: {
-      summary:
-        'test a cluster of processes, also of your own program: clients, faults, a verdict and a report',
+      summary: "test a cluster of Actorum's nodes or your own under faults, and write a report",
       load: async () => (await import('./test.ts')).testCommand,
     },
     verify: {
-      summary: 'check a history from a file, also one of Jepsen or Maelstrom',
+      summary: 'check a history recorded by Actorum, Jepsen or Maelstrom',
       load: async () => (await import('./verify.ts')).verifyCommand,
     },
   },
-  'See:': {
+  'Visualize:': {
     charts: {
       summary: 'draw statecharts',
       load: async () => (await import('./charts.ts')).chartsCommand,
@@ -78,7 +77,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       load: async () => (await import('./inspect.ts')).inspectCommand,
     },
     play: {
-      summary: 'play with a simulated cluster in the browser, follow six stories, or replay a seed',
+      summary: 'open the playground: a simulated cluster in your browser',
       load: async () => (await import('./play.ts')).playCommand,
     },
     lab: {
@@ -88,11 +87,11 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
   },
   'Develop:': {
     new: {
-      summary: 'write a web application with a machine ("new app"), or a minimal Maelstrom node',
+      summary: 'create a web application ("new app") or a minimal Maelstrom node',
       load: async () => (await import('./new.ts')).newCommand,
     },
     dev: {
-      summary: 'run the XState machines of a file with the console, and reload them on save',
+      summary: 'run your machines with the console, and reload them on save',
       load: async () => (await import('./dev.ts')).devCommand,
       exits: true,
     },
@@ -117,14 +116,14 @@ function printHelp(): void {
       'after',
       `
 Try:
-  npx actorum test --nemesis kill:leader  run five Raft nodes, kill their leader, and check every answer
+  npx actorum test --nemesis kill:leader  run five Raft nodes, kill their leader, and check every response
   npx actorum test --bin ./my-node.py     check your own Maelstrom node
   npx actorum play                        break a Raft cluster by hand, in your browser
   npx actorum lab skew-loss               see a fast clock lose a write, and version vectors keep it
-  npx actorum new app                     write a small web application
+  npx actorum new app                     create a small web application
   npx actorum dev order.ts                run the machines of a module, and see them in the console
 
-"actorum <command> --help" explains a command.`,
+Run "actorum <command> --help" for details on a command.`,
     )
     .outputHelp();
 }

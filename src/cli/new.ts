@@ -46,16 +46,16 @@ export const APP_SCRIPTS = {
 
 const NEW = command(
   'new',
-  `"new app" writes a web application with Vite and React: a shared to-do list, with its machine, its properties and a test.
+  `"new app" creates a web application with Vite and React: a shared to-do list, with its machine, its properties and a test.
 
-With any other name, it writes a minimal Maelstrom node into that directory, and prints the command that checks it. The node passes the workload echo and needs no libraries. It has the functions send, reply and rpc for the other workloads.`,
+With any other name, it writes a minimal Maelstrom node into that directory, and prints the command that checks it. The node passes the echo workload and needs no libraries. It includes send, reply and rpc helpers for the other workloads.`,
 )
   .usage('app [directory] | <directory> [--lang <language>]')
   .argument('<directory>')
   .argument('[name]')
   .option(
     '--lang <language>',
-    'of a node: ts, js, python (3.9 or later) or go (1.19 or later) (default: ts)',
+    'language of the node: ts, js, python (3.9 or later) or go (1.19 or later) (default: ts)',
     choice(Object.keys(LANGUAGES)),
   )
   .addHelpText(
@@ -194,7 +194,7 @@ function quoted(word: string): string {
 function write(directory: string, files: Files): void {
   try {
     if (existsSync(directory) && readdirSync(directory).some((name) => !name.startsWith('.'))) {
-      throw new UsageError(`the directory "${directory}" is not empty`, 'name a new or an empty one');
+      throw new UsageError(`the directory "${directory}" is not empty`, 'choose a new or empty directory');
     }
     for (const [name, text] of Object.entries(files)) {
       makeDirectory(dirname(join(directory, name)));

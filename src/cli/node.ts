@@ -56,28 +56,31 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
 (default: $ACTORUM_WORKLOAD, or lin-kv)`,
     choice(WORKLOADS),
   )
-  .option('--data-dir <dir>', 'keep state there, so that the node survives a crash (default: in memory)')
+  .option(
+    '--data-dir <dir>',
+    'store state in this directory, so that the node survives a crash (default: in memory)',
+  )
   .option('--seed <n>', 'seed of the random timeouts (default: random; logged at level info)', seed)
   .option('--log-level <level>', LOG_LEVELS.join(', '), choice(LOG_LEVELS), 'warn')
   .addOption(traceOption())
   .addOption(inspectOption())
   .addOption(inspectUrlOption())
-  .option('--no-accelerate', 'let XState execute the charts: the same answers, more slowly')
+  .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
   .option('--sync-delay-ms <n>', 'delay every disk sync, for experiments', integer(0, 60_000), 0)
   .option('--allow-faults', 'accept "inject" messages that change clock and disk, for experiments')
   .option('--test-actors <file>', 'with ryw-kv: serve the clients of "actorum test --actors FILE"')
-  .optionsGroup('Workloads through Raft:')
+  .optionsGroup('Raft workloads:')
   .option(
     '--join',
     'start outside any cluster and wait until a change_members request adds this node; also needed at each later start',
   )
   .option(
     '--election-timeout-ms <n>',
-    'shortest time without a leader before an election; the longest is twice that',
+    'minimum election timeout; the actual timeout is random, up to twice this',
     delay,
     400,
   )
-  .option('--heartbeat-ms <n>', 'interval between heartbeats of the leader', delay, 80)
+  .option('--heartbeat-ms <n>', 'interval between leader heartbeats', delay, 80)
   .option(
     '--ryw-wait-ms <n>',
     'how long a ryw_read waits for a follower that is behind, before the leader serves it',
@@ -86,13 +89,13 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
   )
   .option(
     '--checkpoint-entries <n>',
-    'take a checkpoint and truncate the log after so many applied entries',
+    'take a checkpoint and truncate the log after this many applied entries',
     count,
     DEFAULT_LIMITS.checkpointEntries,
   )
   .option(
     '--checkpoint-bytes <n>',
-    'the same, by the size of the entries',
+    'take a checkpoint after this many bytes of entries',
     count,
     DEFAULT_LIMITS.checkpointBytes,
   )
@@ -117,16 +120,11 @@ echo, unique-ids: Maelstrom's workloads, without messages between nodes
   )
   .option(
     '--gossip-interval-ms <n>',
-    'interval between comparisons with each other node, also for gossip workloads',
+    'anti-entropy interval per peer; also applies to gossip workloads',
     delay,
     500,
   )
-  .option(
-    '--tombstone-grace-ms <n>',
-    'shortest time to remember a deletion',
-    integer(0, MAX_GRACE_MS),
-    3_600_000,
-  )
+  .option('--tombstone-grace-ms <n>', 'minimum time to keep a tombstone', integer(0, MAX_GRACE_MS), 3_600_000)
   .addHelpText(
     'after',
     `
@@ -245,7 +243,7 @@ async function serve(
       lineLimitBytes: LINE_LIMIT_BYTES,
       onLines: take,
       onEnd(reason) {
-        log.info(`${reason}; answering what can still be answered, then exiting`);
+        log.info(`${reason}; finishing pending requests, then exiting`);
         node.receive({ type: 'input.ended' });
       },
       onWarning: log.warn,
@@ -329,6 +327,7 @@ async function serve(
 
 /** The log line of a leader change. */
 function describeLeader({ node, leader, term }: LeaderChange): string {
-  const who = leader === node ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
+  const who =
+    leader === node ? 'this node is the leader' : leader === null ? 'no known leader' : `${leader} leads`;
   return `${node}: ${who}, term ${term}`;
 }

@@ -117,7 +117,7 @@ export async function openObservers(
     async linger(signals) {
       if (view === null) return;
       view.feed.end();
-      tell(`the run is over; ${view.url} still shows it; press Ctrl-C to end`);
+      tell(`the run has finished and is still available at ${view.url}; press Ctrl-C to exit`);
       await untilInterrupted(signals);
     },
     async close() {

@@ -20,8 +20,8 @@ const PLAY = command(
     'replay this run of "actorum sim". Its options, such as --node-count and --nemesis, work here, too',
     seed,
   )
-  .option('--port <n>', 'the port of the page, on 127.0.0.1 (default: any free one)', port)
-  .option('--no-open', 'only print the address')
+  .option('--port <n>', 'serve the page on this port of 127.0.0.1 (default: any free port)', port)
+  .option('--no-open', 'print the URL without opening a browser')
   .option(
     '--out <file>',
     'write the page to a file, and exit. It works without a network, and on any static host',
@@ -61,7 +61,7 @@ export async function playCommand(args: readonly string[]): Promise<number> {
   if (story !== null) storyNamed(story);
   const other = Object.keys(linked).find((name) => name !== 'story');
   if (story !== null && other !== undefined)
-    throw new UsageError(`--${other} has no effect with --story`, 'leave one of them out');
+    throw new UsageError(`--${other} has no effect with --story`, 'remove one of them');
   const fragment = link === '' ? '' : `#${link}`;
   const page = readFileSync(playPageFile(), 'utf8');
   if (out !== undefined) {
@@ -73,7 +73,7 @@ export async function playCommand(args: readonly string[]): Promise<number> {
     throw unservable('--port', port, error);
   });
   const interrupted = untilInterrupted(process);
-  print(`${server.url}${fragment} shows the cluster; Ctrl-C ends`);
+  print(`${server.url}${fragment} shows the cluster; press Ctrl-C to exit`);
   if (given.open && process.stdout.isTTY) openBrowser(server.url + fragment);
   await interrupted;
   await server.close();

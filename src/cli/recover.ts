@@ -55,7 +55,7 @@ export async function recoverCluster({ directories, acceptsLoss }: RecoverOption
   if (!acceptsLoss) {
     const command = `npx actorum admin recover ${directories.join(' ')} ${FLAG}`;
     process.stdout.write(
-      `\nNothing was changed. To make ${best.name} a new cluster with what it has:\n  ${command}\n`,
+      `\nNothing was changed. To create a new cluster from the data of ${best.name}:\n  ${command}\n`,
     );
     return 1;
   }
@@ -100,7 +100,7 @@ function refuseMixture(survivors: readonly Survivor[]): void {
   if (first === undefined || other === undefined) return;
   throw new UsageError(
     `${first.directory} and ${other.directory} belong to different clusters`,
-    'name the directories of one cluster',
+    'pass directories from a single cluster',
   );
 }
 
@@ -122,7 +122,7 @@ function comparison(survivors: readonly Survivor[], best: Survivor): string {
   const width = Math.max(...survivors.map(({ directory }) => directory.length));
   const rows = survivors.map((one) => {
     const note = one === best ? '  (the longest)' : '';
-    const gaps = one.superblock.recovering ? '  (was getting back entries that it had lost)' : '';
+    const gaps = one.superblock.recovering ? '  (was recovering lost entries)' : '';
     return `${one.directory.padEnd(width)}  ${one.name}: log up to ${one.last} in term ${one.lastTerm}${note}${gaps}`;
   });
   const voters = votersOf(best.members);

@@ -17,7 +17,7 @@ const amount = number(0, 1e9);
 /** Each option but --actors and --config is a field of `NodeOptions`, and is checked there. */
 const SERVE = command(
   'serve',
-  'Runs a node of a cluster with durable actors and a key-value store. Applications use it over HTTP, and nodes find each other over TCP.',
+  'Runs a cluster node that serves a key-value store and durable actors. Applications connect over HTTP, and nodes communicate over TCP.',
 )
   .option(
     '--actors <file>',
@@ -27,32 +27,30 @@ const SERVE = command(
   .option('--id <name>', `the name of this node (default: ${DEFAULTS.id})`)
   .option(
     '--cluster <name=address,…>',
-    "all first members, and where other nodes reach them (default: this node alone). The node's data directory remembers later members",
+    'initial members and their peer addresses (default: only this node). Later membership changes are stored in the data directory',
     membersIn,
   )
-  .option('--join <url>', 'become a member of a running cluster, through the HTTP address of any member')
+  .option('--join <url>', 'join a running cluster through the HTTP address of any member')
   .option(
     '--manual-init',
-    'for production: with an empty directory, found no cluster, and wait for the others or for "actorum admin init"',
+    'never bootstrap a cluster automatically; wait for existing members or for "actorum admin init". Recommended in production',
   )
   .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
-  .option('--http <address>', 'the address for applications and operators', DEFAULTS.http)
+  .option('--http <address>', 'listen address for the HTTP API and the console', DEFAULTS.http)
   .option(
     '--etcd <address>',
-    "also serve the keys by etcd's v3 protocol there, such as 127.0.0.1:2379 (docs/etcd.md)",
+    'also serve the etcd v3 API at this address, such as 127.0.0.1:2379 (docs/etcd.md)',
   )
   .option(
     '--listen <address>',
-    'the address for other nodes (default: the one in --cluster, or the port after that of --http)',
+    "listen address for peers (default: this node's address in --cluster, or the --http port plus one)",
   )
   .option(
     '--cluster-name <name>',
-    'only nodes with the same name connect to each other',
+    'name of the cluster; nodes connect only to peers with the same name',
     DEFAULTS.clusterName,
   )
-  .optionsGroup(
-    'The conflict store, whose nodes answer also when they reach no other (docs/conflict-store.md):',
-  )
+  .optionsGroup('Conflict store (docs/conflict-store.md):')
   .option(
     '--workload <name>',
     'lww-kv serves the conflict store (default: the Raft store)',
@@ -70,48 +68,52 @@ const SERVE = command(
   )
   .option(
     '--gossip-interval-ms <n>',
-    `interval between comparisons with each other node (default: ${DEFAULTS.gossipIntervalMs})`,
+    `anti-entropy interval per peer (default: ${DEFAULTS.gossipIntervalMs})`,
     amount,
   )
   .option(
     '--tombstone-grace-ms <n>',
-    `shortest time to remember a deletion (default: ${DEFAULTS.tombstoneGraceMs})`,
+    `minimum time to keep a tombstone (default: ${DEFAULTS.tombstoneGraceMs})`,
     number(0, 1e15),
   )
-  .optionsGroup('Actors in PostgreSQL, on as many workers as you start (docs/postgres.md):')
+  .optionsGroup('PostgreSQL store (docs/postgres.md):')
   .option(
     '--store <url>',
-    'postgres://USER@HOST/DATABASE; the PG variables fill in the rest (default: the embedded Raft store)',
+    'store actors at postgres://USER@HOST/DATABASE; PG* environment variables fill in the rest (default: the embedded Raft store)',
   )
   .option('--store-schema <name>', `the schema for the tables (default: ${DEFAULTS.storeSchema})`)
   .option(
     '--lease-ms <n>',
-    `other workers take the actors of one that is silent for so long (default: ${DEFAULTS.leaseMs})`,
+    `other workers take over when a worker is unresponsive for this long (default: ${DEFAULTS.leaseMs})`,
     amount,
   )
-  .option('--advertise <address>', 'where other workers reach this one, if that is not --listen')
-  .optionsGroup('Security; without it, only addresses of this machine are allowed:')
-  .option('--tls-cert <file>', 'the certificate of this node')
-  .option('--tls-key <file>', 'its key')
-  .option('--tls-ca <file>', 'the CA that has signed the certificates of all nodes')
+  .option('--advertise <address>', 'address that other workers connect to, if it differs from --listen')
+  .optionsGroup('Security (without TLS or --insecure, a node listens only on loopback):')
+  .option('--tls-cert <file>', "this node's TLS certificate")
+  .option('--tls-key <file>', "this node's TLS private key")
+  .option('--tls-ca <file>', 'certificate of the CA that signed all node certificates')
   .option(
     '--etcd-client-ca <file>',
-    'clients of --etcd need a certificate of this CA, and may then read and write all keys (default: --tls-ca)',
+    'CA for etcd client certificates; authenticated clients can read and write all keys (default: --tls-ca)',
   )
   .option(
     '--token-file <file>',
-    'tokens for clients, one a line, each followed by read, write or admin. Without TLS, other nodes must have one of the admin tokens, too',
+    'client tokens, one per line, each followed by read, write or admin. Without TLS, peers must also share an admin token',
   )
   .option(
     '--allow-origin <origin>',
-    'let pages of this origin use the node, such as http://localhost:5173; may be repeated (docs/access.md)',
+    'allow cross-origin requests from this origin, such as http://localhost:5173; may be repeated (docs/access.md)',
     repeated,
   )
-  .option('--allow-host <name>', 'answer to this name, such as that of a proxy; may be repeated', repeated)
-  .option('--insecure', 'allow other machines without TLS')
+  .option(
+    '--allow-host <name>',
+    "accept requests for this host name, such as a proxy's; may be repeated",
+    repeated,
+  )
+  .option('--insecure', 'allow listening on non-loopback addresses without TLS')
   .option(
     '--rate-limit <n>',
-    'requests a second that one address may send; others get 429 (default: no limit)',
+    'maximum requests per second from one IP address; excess requests get 429 (default: no limit)',
     amount,
   )
   .optionsGroup(RARE)
@@ -123,28 +125,33 @@ const SERVE = command(
   .option('--log-format <format>', 'text or json', choice(LOG_FORMATS), DEFAULTS.logFormat)
   .option(
     '--election-timeout-ms <n>',
-    'shortest time without a leader before an election; the longest is twice that',
+    'minimum election timeout; the actual timeout is random, up to twice this',
     amount,
     DEFAULTS.electionTimeoutMs,
   )
-  .option('--heartbeat-ms <n>', 'interval between heartbeats of the leader', amount, DEFAULTS.heartbeatMs)
+  .option('--heartbeat-ms <n>', 'interval between leader heartbeats', amount, DEFAULTS.heartbeatMs)
   .option(
     '--step-timeout-ms <n>',
-    `deadline for one step of an actor (default: ${DEFAULTS.stepTimeoutMs})`,
+    `timeout for a single actor step (default: ${DEFAULTS.stepTimeoutMs})`,
     amount,
   )
   .option(
     '--executor-timeout-ms <n>',
-    `longest time for which an actor's code, such as a promise, may hold the executor's thread (default: ${DEFAULTS.executorTimeoutMs})`,
+    `how long an actor's code, such as a promise, may block the executor (default: ${DEFAULTS.executorTimeoutMs})`,
     amount,
   )
   .option(
     '--stop-timeout-ms <n>',
-    'longest wait for running promises at a planned stop',
+    'how long to wait for running promises during shutdown',
     amount,
     DEFAULTS.stopTimeoutMs,
   )
-  .option('--max-promises <n>', 'most promises of actors that run at once', amount, DEFAULTS.maxPromises)
+  .option(
+    '--max-promises <n>',
+    'maximum number of concurrent promise invocations',
+    amount,
+    DEFAULTS.maxPromises,
+  )
   .addHelpText(
     'after',
     `
@@ -214,7 +221,10 @@ function fromFile(file: string): string[] {
     );
   }
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
-    throw new UsageError(`--config ${file} contains no object`, 'write options such as {"id": "n1"}');
+    throw new UsageError(
+      `--config ${file} does not contain a JSON object`,
+      'write options such as {"id": "n1"}',
+    );
   }
   return Object.entries(content).flatMap(([name, value]) => {
     if (REPEATED.includes(name) && Array.isArray(value)) return value.flatMap((one) => argument(name, one));
@@ -293,7 +303,8 @@ async function printWelcome(options: ServeOptions, serving: Serving, { hook }: U
   const { id, tokens, isOpen, tls } = options;
   const { node, url, store } = serving;
   const others = node?.status().membership.voters.filter((name) => name !== id) ?? [];
-  if (others.length > 0) process.stdout.write(`${id} waits for a majority of ${id}, ${others.join(', ')}\n`);
+  if (others.length > 0)
+    process.stdout.write(`${id} is waiting for a majority of ${id}, ${others.join(', ')}\n`);
   if ((await serving.ready()) !== null) return;
   const auth = tokens === null ? '' : ' -H "Authorization: Bearer TOKEN"';
   const ca = tls === null ? '' : ' --cacert CA.pem';
@@ -310,10 +321,10 @@ The console is at ${url}/ui/
 
 Try:${actors}${options.postgres === null ? keys : `\n  ${curl} ${url}/members`}
 
-Ctrl-C stops it.
+Press Ctrl-C to stop.
 `);
   if (tokens === null && hook === null) {
-    const who = isOpen ? 'Everybody who reaches this address' : 'Every user of this machine';
-    process.stdout.write(`\n${who} can read and write: --token-file restricts that.\n`);
+    const who = isOpen ? 'Anyone who can reach this address' : 'Every user of this machine';
+    process.stdout.write(`\n${who} can read and write; use --token-file to restrict access.\n`);
   }
 }

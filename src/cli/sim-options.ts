@@ -8,7 +8,7 @@ import { inWords, UsageError } from '../util/usage.ts';
 import { command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
 import { inspectOption, inspectUrlOption, readObservers, traceOption } from './observers.ts';
 
-const DRAWN = 'The seed chooses each of these that is not given:';
+const DRAWN = 'Chosen from the seed unless specified:';
 const COMMON = ['node-count', 'time-limit', 'rate', 'concurrency', 'key-count'];
 
 /** The options that determine a run, except the seed. Links have them, too, so `readFixed` reads their texts. */
@@ -17,13 +17,13 @@ export function runOptions(): Option[] {
   return [
     option(
       '-w, --workload <name>',
-      'lin-kv, or ryw-kv with sessions and reads from followers. Only if given: lww-kv, which counts lost writes, and the other workloads of "actorum test"',
+      'lin-kv, or ryw-kv with sessions and follower reads. You can also specify lww-kv or any other workload of "actorum test"',
       DRAWN,
     ),
     ...Object.entries(NUMBERS).map(([name, { help }]) =>
       option(`--${name} <n>`, help, COMMON.includes(name) ? DRAWN : RARE),
     ),
-    option('--nodes <n>', 'the same as --node-count'),
+    option('--nodes <n>', 'alias for --node-count'),
     option('--mode <mode>', 'lww or vv (lww-kv)'),
     option(
       '--nemesis <list>',
@@ -33,10 +33,10 @@ export function runOptions(): Option[] {
     option('--bug <name>', `plant a bug in Raft: ${inWords(BUG_NAMES)}`, 'Options:'),
     option(
       '--crash-at <point>',
-      'NODE:COMMIT:KEPT[:MS], such as n2:17:none: one more crash, of NODE at its COMMITth commit to disk. KEPT is "all" or "none" of that commit. It restarts after MS milliseconds (default 150)',
+      'NODE:COMMIT:KEPT[:MS], such as n2:17:none: also crash NODE at disk commit number COMMIT. KEPT says whether "all" or "none" of that commit survives. The node restarts after MS milliseconds (default 150)',
     ),
-    option('--crash-rate <n>', 'crashes per second, beside the other faults: short for kill@N'),
-    option('--moves <list>', 'what a player did, such as 900:kill:n1,1500:start:n1 (docs/play.md)'),
+    option('--crash-rate <n>', 'crashes per second, in addition to other faults; shorthand for kill@N'),
+    option('--moves <list>', 'playground moves to replay, such as 900:kill:n1,1500:start:n1 (docs/play.md)'),
     option('--fault-times <list>', 'inject faults only at these times, as --explain prints them'),
   ];
 }
@@ -55,7 +55,7 @@ export function runTexts(
 
 const SIM = command(
   'sim',
-  'Simulates a cluster in virtual time, with random faults, and checks that it keeps its promises. The charts and the storage code are those of a real node. The same options repeat a run exactly.',
+  'Simulates a cluster in virtual time with random faults, and checks its guarantees. It runs the same charts and storage code as a real node. The same options reproduce a run exactly.',
 )
   .addOption(
     new Option(
@@ -66,14 +66,14 @@ const SIM = command(
   .option('--seed <n>', 'seed of the run (default: random, printed)', seed)
   .option(
     '--test-count <n>',
-    'simulate so many seeds, and stop at the first failure. Later seeds are chosen by what earlier ones have seldom reached',
+    'simulate this many seeds, stopping at the first failure. Later seeds favour behaviour that earlier runs rarely covered',
     integer(1, 1_000_000),
     1,
   )
-  .option('--jobs <n>', 'processes that share the seeds (default: one per core)', jobs)
+  .option('--jobs <n>', 'number of parallel processes (default: one per core)', jobs)
   .option('--verbose', 'print faults and leader changes as they happen')
   .option('--explain', 'after a failure: find when it became inevitable, and the fewest faults that cause it')
-  .option('--report <file>', 'write the run as an HTML page')
+  .option('--report <file>', 'write an HTML report')
   .addOption(traceOption())
   .addOption(inspectOption())
   .addOption(inspectUrlOption())
@@ -81,7 +81,7 @@ const SIM = command(
   .option('--help-all', 'also explain each fault, and the less common options')
   .optionsGroup(RARE)
   .option('--tail', 'print the end of the event log even after a success')
-  .option('--no-accelerate', 'let XState execute the charts: the same run, more slowly')
+  .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
   .addHelpText('after', helpList('Faults:', FAULTS.map(faultHelp)))
   .addHelpText(
     'after',
@@ -94,7 +94,7 @@ Examples:
   npx actorum sim --workload lww-kv --mode lww --test-count 100
   npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
 
-Exit status: 0 all properties hold, 1 one does not, 2 wrong usage.`,
+Exit status: 0 all properties hold, 1 a property is violated, 2 invalid usage.`,
   );
 for (const option of runOptions()) SIM.addOption(option);
 

@@ -124,7 +124,9 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
   if (unseen?.length)
-    print(`But no run has seen ${unseen.join('; ')}. More runs may reach it; or is an event missing?`);
+    print(
+      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether the scenario is missing an event.`,
+    );
   for (const [mode, { acknowledged, lost }] of writes) {
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;
     print(`${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);

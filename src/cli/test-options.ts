@@ -52,11 +52,11 @@ export const PROCESS_FAULTS: readonly Fault[] = FAULTS.filter(({ needsSimulator 
 
 const TEST = command(
   'test',
-  `Starts a cluster of processes, routes their messages, breaks them, and checks what clients saw. Takes the options of "maelstrom test" with the same meaning. Without --bin it tests Actorum's own node.`,
+  `Starts a cluster of processes, routes their messages, injects faults, and checks what clients observed. Accepts the same options as "maelstrom test". Without --bin, it tests Actorum's own node.`,
 )
   .usage('[options] [-- arguments for the program]')
   .argument('[words...]')
-  .option('-w, --workload <name>', '(default: lin-kv)', choice(WORKLOAD_NAMES))
+  .option('-w, --workload <name>', 'the workload to run (default: lin-kv)', choice(WORKLOAD_NAMES))
   .option('--bin <file>', `the program to test; it may use the services ${SERVICE_NAMES.join(', ')}`)
   .addOption(
     new Option(
@@ -65,31 +65,35 @@ const TEST = command(
     ).conflicts(['workload', 'mode', 'bin']),
   )
   .option('--nodes <a,b,…>', 'names of the nodes (default: n1,n2,n3,n4,n5)')
-  .option('--node-count <n>', 'so many nodes instead: n0, n1, …', integer(1, MAX_NODES))
-  .option('--concurrency <n>', 'clients; 2n means two for each node', '1n')
+  .option('--node-count <n>', 'number of nodes, named n0, n1, …', integer(1, MAX_NODES))
+  .option('--concurrency <n>', 'number of clients; 2n means two per node', '1n')
   .option(
     '--rate <r>',
-    'operations per second over all clients; 0: none; max: as many as possible',
+    'total operations per second; 0 for none, max for no limit',
     (text) => (text === 'max' ? Number.POSITIVE_INFINITY : number(0, 1_000_000)(text)),
     5,
   )
-  .option('--time-limit <s>', 'seconds of load and faults', seconds, 60)
+  .option('--time-limit <s>', 'duration of the load and faults, in seconds', seconds, 60)
   .option(
     '--test-count <n>',
-    'repeat the test with the next seeds, until one is not valid',
+    'run this many seeds, stopping at the first that is not valid',
     integer(1, 100_000),
     1,
   )
   .option('--latency <ms>', 'mean latency between nodes', number(0, 60_000), 0)
-  .option('--topology <name>', `of broadcast: ${TOPOLOGIES.join(', ')} (default: grid)`, choice(TOPOLOGIES))
+  .option(
+    '--topology <name>',
+    `broadcast topology: ${TOPOLOGIES.join(', ')} (default: grid)`,
+    choice(TOPOLOGIES),
+  )
   .option(
     '--consistency-models <list>',
-    'of transactions, such as read-committed (default: strict-serializable)',
+    'models to check, such as read-committed (default: strict-serializable)',
     choices('--consistency-models', CONSISTENCY_MODELS),
   )
   .option(
     '--availability <share>',
-    'fail unless this share of the operations is served; "total" for all',
+    'fail unless this fraction of operations is served; "total" for all',
     (text) => (text === 'total' ? 1 : number(0, 1)(text)),
   )
   .option('--log-stderr', 'also print what the nodes write to stderr')
@@ -98,63 +102,66 @@ const TEST = command(
     'faults, such as kill:leader,partition,loss:0.05; or none (default), or all. A number after @ says how many times per second a fault is injected: kill@0.5',
     repeated,
   )
-  .option(
-    '--nemesis-interval <s>',
-    'mean seconds that a fault without @ is off, and on; less in short runs',
-    seconds,
-    10,
-  )
+  .option('--nemesis-interval <s>', 'mean seconds per on or off phase of a fault without a rate', seconds, 10)
   .option(
     '--durable-args <args>',
     'with --bin: arguments that give the program its directory, {dir}, or its name, {node}',
   )
-  .option('--seed <n>', 'seed of load, faults and latencies (default: random, printed)', seed)
-  .option('--store <dir>', 'where runs go, with history, results, report and logs', 'store')
+  .option('--seed <n>', 'random seed for the load, faults and latencies (default: random, printed)', seed)
+  .option('--store <dir>', 'output directory for histories, results, reports and logs', 'store')
   .addOption(inspectOption())
   .addOption(inspectUrlOption())
   .option('--quiet', 'print the verdict only')
   .option('--json', 'print the results as JSON only')
   .option('--help-all', 'also explain each workload, each fault, and the less common options')
   .optionsGroup(RARE)
-  .option('-n, --node <name>', 'one more name of a node', repeated)
-  .option('--nodes-file <file>', 'a file with the name of one node on each line')
+  .option('-n, --node <name>', 'add a node with this name; may be repeated', repeated)
+  .option('--nodes-file <file>', 'read node names from a file, one per line')
   .option(
     '--latency-dist <kind>',
     'constant, uniform (0 to twice the mean) or exponential',
     choice(LATENCY_KINDS),
     'constant',
   )
-  .option('--key-count <n>', 'keys that are in use at a time', integer(1, 100_000))
-  .option('--max-txn-length <n>', 'the most operations in a transaction (default: 4)', integer(1, 10_000))
+  .option('--key-count <n>', 'number of keys in use at a time', integer(1, 100_000))
+  .option('--max-txn-length <n>', 'maximum operations per transaction (default: 4)', integer(1, 10_000))
   .option(
     '--max-writes-per-key <n>',
-    'transactions and kafka then move on to a new key (default: 16)',
+    'maximum writes per key, for transactions and kafka (default: 16)',
     integer(1, 1e9),
   )
   .option(
     '--settle-time <s>',
-    'wait before the final reads of broadcast, sets, counters and kafka',
+    'seconds to wait before the final reads of broadcast, sets, counters and kafka',
     seconds,
     10,
   )
-  .option('--mix <a:b:…>', 'how often clients do what, such as 50:20:30 for read:write:cas')
+  .option('--mix <a:b:…>', 'relative frequency of each operation, such as 50:20:30 for read:write:cas')
   .option('--log-net-send', 'print each message when it is sent')
   .option('--log-net-recv', 'print each message when it arrives or is lost')
-  .option('--mode <mode>', 'of lww-kv: lww, vv or both (default: both, one after the other)')
-  .option('--clock-offset-ms <list>', 'wrong clocks, such as n1=500,n2=-300 (lww-kv)')
+  .option('--mode <mode>', 'lww-kv mode: lww, vv or both (default: both, one after the other)')
+  .option('--clock-offset-ms <list>', 'clock offset per node, such as n1=500,n2=-300 (lww-kv)')
   .option(
     '--recovery-timeout <s>',
-    'every node must answer within so many seconds after the last fault',
+    'seconds within which every node must respond after the last fault',
     seconds,
     10,
   )
-  .option('--data-dir <dir>', "keep the nodes' state there (default: under --store, where a fault needs it)")
-  .option('--keep-data', 'do not remove it after a valid run')
-  .option('--check-budget <s>', 'time limit of the checkers; what is undecided then is unknown', seconds, 60)
+  .option(
+    '--data-dir <dir>',
+    "directory for the nodes' state (default: under --store, if a fault requires it)",
+  )
+  .option('--keep-data', 'keep the data directories after a valid run')
+  .option(
+    '--check-budget <s>',
+    'time limit for the checkers, in seconds; if it is exceeded, the verdict is unknown',
+    seconds,
+    60,
+  )
   .option('--report <file>', 'write the HTML report to this file')
-  .option('--no-report', 'write no report')
+  .option('--no-report', 'do not write a report')
   .addOption(traceOption())
-  .option('--no-accelerate', "Actorum's own nodes let XState execute the charts")
+  .option('--no-accelerate', "run the charts in Actorum's nodes with stock XState")
   .addHelpText('after', helpList('Workloads:', [...new Map(WORKLOADS.map(({ name, help }) => [name, help]))]))
   .addHelpText('after', helpList('Faults:', PROCESS_FAULTS.map(faultHelp)))
   .addHelpText(
@@ -166,7 +173,7 @@ Examples:
   npx actorum test --nemesis kill:leader,partition --time-limit 20 --rate 100 --inspect
   npx actorum test --bin ./my-node.py --nemesis kill --durable-args "--db {dir}/state.db"
 
-Exit status: 0 valid, 1 not valid, 2 unknown or wrong usage.`,
+Exit status: 0 valid, 1 not valid, 2 unknown or invalid usage.`,
   );
 
 /** Options that concern only some workloads. */
@@ -339,7 +346,7 @@ function linesOf(file: string | undefined): string[] {
   } catch {
     throw new UsageError(
       `--nodes-file is "${file}", which cannot be read`,
-      'name a file with one node on each line',
+      'pass a file with one node name per line',
     );
   }
 }
@@ -420,7 +427,7 @@ function readProgram(
   if (own === null) return programOf(bin, args);
   throw new UsageError(
     `${own} works only with Actorum's own nodes, and --bin is "${bin}"`,
-    'leave one of the two out',
+    'remove one of them',
   );
 }
 

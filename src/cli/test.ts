@@ -219,7 +219,7 @@ function prologue(run: RunOptions): string[] {
     ['cluster', `${counted(nodes.length, 'process', 'processes')} of ${program.name}: ${nodes.join(' ')}`],
     [
       'clients',
-      `${concurrency}, ${workload.name}${mode}, ${Number.isFinite(rate) ? `${rate} operations a second` : 'as fast as they can'} for ${timeMs / 1000} s`,
+      `${concurrency}, ${workload.name}${mode}, ${Number.isFinite(rate) ? `${rate} ops/s` : 'as fast as possible'} for ${timeMs / 1000} s`,
     ],
     ...(latency.meanMs === 0 ? [] : [['latency', `${latency.meanMs} ms (${latency.kind})`] as const]),
     ['faults', formatNemesis(nemesis)],

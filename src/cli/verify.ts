@@ -24,16 +24,16 @@ const warn = warnAs('verify');
 
 const VERIFY = command(
   'verify',
-  'Checks a recorded history with the checkers of "actorum test". The file is a history.edn of Jepsen or Maelstrom, the same operations as JSON or JSON lines (elle-cli), or a history.jsonl of Actorum.',
+  "Checks a recorded history with the same checkers as \"actorum test\". It reads Jepsen's or Maelstrom's history.edn, the equivalent JSON or JSON Lines (as used by elle-cli), and Actorum's history.jsonl.",
 )
   .argument('<file>')
   .option(
     '-w, --workload <name>',
-    `${WORKLOAD_NAMES.join(', ')} (default: the one workload that has the operations of the file)`,
+    `${WORKLOAD_NAMES.join(', ')} (default: detected from the operations in the file)`,
   )
   .option(
     '--consistency-models <list>',
-    'what transactions must satisfy, such as read-committed or serializable (default: strict-serializable)',
+    'models that transactions must satisfy, such as read-committed or serializable (default: strict-serializable)',
     choices('--consistency-models', CONSISTENCY_MODELS),
   )
   .option(
@@ -42,11 +42,11 @@ const VERIFY = command(
   )
   .option(
     '--check-budget <s>',
-    'seconds for the search for a linearization; what is open then is unknown',
+    'time limit for the linearizability check, in seconds; if it is exceeded, the verdict is unknown',
     seconds,
     60,
   )
-  .option('--out <file>', 'write the report: one HTML file that needs nothing else')
+  .option('--out <file>', 'write a self-contained HTML report')
   .option('--json', 'print the result as JSON only')
   .addHelpText(
     'after',
@@ -55,7 +55,7 @@ Examples:
   npx actorum verify store/latest/history.jsonl -w lin-kv
   npx actorum verify history.edn -w txn-list-append --consistency-models snapshot-isolation --out report.html
 
-Exit code: 0 valid, 1 not valid, 2 unknown, malformed input or wrong usage.`,
+Exit status: 0 valid, 1 not valid, 2 unknown, malformed input or invalid usage.`,
   );
 
 /** The workloads for the models of elle-cli. */
@@ -152,7 +152,7 @@ async function verify(args: readonly string[]): Promise<number> {
         file,
         recording,
         verdict,
-        out === undefined ? `See it drawn: ${command} --out report.html` : `report: ${out}`,
+        out === undefined ? `For an HTML report: ${command} --out report.html` : `report: ${out}`,
       );
   process.stdout.write(`${text}\n`);
   return exitCodeOf(valid);
@@ -164,7 +164,10 @@ function readOptions(args: readonly string[]) {
   const { out, json, consistencyModels } = given;
   const [file] = given.operands;
   if (out !== undefined && isSameFile(out, file))
-    throw new UsageError(`--out is "${out}", which is the history`, 'name another file, such as report.html');
+    throw new UsageError(
+      `--out is "${out}", which is the history`,
+      'choose another file, such as report.html',
+    );
   const name = given.workload ?? workloadOf(file);
   if (Object.hasOwn(OF_MODEL, name))
     throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
@@ -197,7 +200,7 @@ function suggestInitialValue({ firstEvents }: HistoryFile, args: readonly string
   if (found === undefined) return [];
   const command = commandLine('verify', [...args, '--initial-value', JSON.stringify(found.value)]);
   return [
-    `Key ${show(found.key)} begins with ${show(found.value)}, which no client had written. If registers start with this value, say so: ${command}`,
+    `Key ${show(found.key)} begins with ${show(found.value)}, which no client had written. If registers start with this value, run: ${command}`,
   ];
 }
 
@@ -218,7 +221,7 @@ function workloadOf(file: string): string {
   }
   const operations = seen.size === 0 ? '' : `, whose operations are ${[...seen].join(', ')}`;
   throw new UsageError(
-    `-w is missing, and the workload does not follow from "${file}"${operations}`,
+    `-w is missing, and the workload cannot be detected from "${file}"${operations}`,
     CHECKERS,
   );
 }
@@ -367,7 +370,7 @@ class HistoryFile {
             : `cannot be read: ${message}`;
       throw new UsageError(
         `"${this.#file}" ${why}`,
-        "name a history: history.jsonl of actorum test, or Maelstrom's history.edn",
+        "pass a history.jsonl from actorum test, or Maelstrom's history.edn",
       );
     }
   }

@@ -68,16 +68,16 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
   const mode = header(MODE);
   const isMissingKey = status === 404 && isRead && (header(INDEX) ?? mode) !== null;
   if (status >= 300 && !isMissingKey) return refusal(request, answer);
-  if (body === undefined) return unusable(`the answer is not JSON: ${inBrief(text)}`);
+  if (body === undefined) return unusable(`the response is not JSON: ${inBrief(text)}`);
   if (mode !== null) return { status, body, index: 0, written: 0, mode };
   const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
   if (!Number.isSafeInteger(index) || index < 0) {
-    return unusable(`the answer has no index, so it is not from a node of Actorum: ${inBrief(text)}`);
+    return unusable(`the response has no index, so it is not from an Actorum node: ${inBrief(text)}`);
   }
   // A store may count the indexes of each actor apart.
   if (isRead && index < seen && request.path.startsWith('/kv')) {
     const why = 'the node belongs to another cluster, or was restored from a backup';
-    return unusable(`the answer is of index ${index}, but this client has seen index ${seen}: ${why}`);
+    return unusable(`the response is from index ${index}, but this client has seen index ${seen}: ${why}`);
   }
   // A proxy that compresses answers puts W/ before the tag.
   const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
@@ -106,7 +106,7 @@ export function refusal(request: Request, { status, header, body }: Answer): Fai
     ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
   } as const;
   if (!isFromNode) {
-    const reason = `${status} from a server that is no node of Actorum; check the URL and the proxy`;
+    const reason = `${status} from a server that is not an Actorum node; check the URL and the proxy`;
     return { ...failure, reason, isTransient: true };
   }
   return {
@@ -129,7 +129,7 @@ export function unanswered(request: Request, error: unknown): Failure {
   const name = String(code);
   const isCertain = request.method === 'GET' || UNSENT.test(name);
   let reason = String(message || error);
-  if (name === 'ECONNREFUSED') reason = 'no server listens there; `actorum serve` starts one';
+  if (name === 'ECONNREFUSED') reason = 'no server is listening at that address; `actorum serve` starts one';
   if (UNTRUSTED.test(name))
     reason += '; start this program with NODE_EXTRA_CA_CERTS=ca.pem, the CA of the nodes';
   return { reason, applied: isCertain ? false : 'unknown', isTransient: true };

@@ -26,7 +26,7 @@ export function connect<A extends Machines = Machines>(
   options: ConnectOptions = {},
 ): Cluster<A> {
   const given = [urls].flat();
-  if (given.length === 0) throw new RangeError('the list of URLs is empty: a client needs a node to ask');
+  if (given.length === 0) throw new RangeError('the list of URLs is empty: a client needs at least one node');
   return new Cluster(new Connection([...new Set(given.map(baseOf))], settingsOf(options)));
 }
 
@@ -43,7 +43,7 @@ function baseOf(url: string): string {
   }
   if (parsed.username !== '' || parsed.search !== '' || parsed.hash !== '') {
     throw new TypeError(
-      `the URL ${inBrief(url)} may have only a host, a port and a path; a token is an option`,
+      `the URL ${inBrief(url)} may have only a host, a port and a path; pass a token with the "token" option`,
     );
   }
   return parsed.href.replace(/\/+$/, '');

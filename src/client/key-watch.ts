@@ -74,7 +74,9 @@ export class KeyWatch<T> {
   resume(since: string | number): Observable<WatchEntry<T> | Synced> {
     const [, index, after, skipped = 0] = CURSOR.exec(String(since)) ?? [];
     if (index === undefined)
-      throw new RangeError(`option "since" is ${inBrief(since)}: it is the cursor of an entry, or an index`);
+      throw new RangeError(
+        `option "since" is ${inBrief(since)}: it must be the cursor of an entry, or an index`,
+      );
     this.#index = Number(index);
     if (after === undefined) return concat([this.#markSynced(String(since))], this.#follow(Number(skipped)));
     return concat(

@@ -88,7 +88,7 @@ function awaitDeletion(
 function lostPlace(name: string): RequestFailed {
   return new RequestFailed(
     { type: 'lock', key: name, applied: false, status: 409, node: undefined, attempts: 1 },
-    'its lease has ended while it waited; call lock again',
+    'its lease expired while it was waiting; call lock again',
   );
 }
 

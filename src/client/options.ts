@@ -60,7 +60,7 @@ const CONNECT_OPTIONS = [
  */
 export function checkOptionNames(operation: string, options: object, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
-    throw new TypeError(`the options of ${operation} are ${String(options)}: write an object`);
+    throw new TypeError(`the options of ${operation} are ${String(options)}: pass an object`);
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new TypeError(`there is no option "${unknown}": ${operation} takes ${known.join(', ')}`);
@@ -78,12 +78,12 @@ export function settingsOf(options: ConnectOptions): Settings {
   const { token, consistency = 'linearizable', deadlineMs = 5000, timeoutMs = 1000, index = 0 } = options;
   if (consistency !== 'linearizable' && consistency !== 'session') {
     throw new RangeError(
-      `option "consistency" is ${inBrief(consistency)}: it is "linearizable" or "session"`,
+      `option "consistency" is ${inBrief(consistency)}: it must be "linearizable" or "session"`,
     );
   }
   if (!Number.isSafeInteger(index)) {
     const given = typeof index === 'string' ? `the text ${inBrief(index)}` : index;
-    throw new RangeError(`option "index" is ${given}: it is a whole number`);
+    throw new RangeError(`option "index" is ${given}: it must be a whole number`);
   }
   return {
     token,

@@ -106,7 +106,7 @@ export async function perform(
   let { timeoutMs } = options;
   let [attempts, mayBeApplied] = [0, false];
   let last: { readonly node: string; readonly failure: Failure } | undefined;
-  let why = 'the one before it has no answer yet';
+  let why = 'the previous request has not completed yet';
   try {
     if (turn !== null) await lifetime.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
     const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && connection.mode === null;
@@ -150,7 +150,7 @@ export async function perform(
       }
       const result =
         answer === undefined
-          ? silence(request, `no answer within ${timeoutMs} ms`)
+          ? silence(request, `no response within ${timeoutMs} ms`)
           : 'error' in answer
             ? unanswered(request, answer.error)
             : classify(request, answer, seen);
@@ -190,7 +190,9 @@ export async function perform(
 /** @throws TypeError if the key is no text, or is empty */
 function addKey(request: Request, key: string): Request {
   if (typeof key !== 'string' || key === '')
-    throw new TypeError(`option "idempotencyKey" is ${inBrief(key)}: it is a text of 1 to 255 characters`);
+    throw new TypeError(
+      `option "idempotencyKey" is ${inBrief(key)}: it must be a string of 1 to 255 characters`,
+    );
   return { ...request, headers: { ...request.headers, 'idempotency-key': escapeKey(key) } };
 }
 

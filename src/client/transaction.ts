@@ -81,7 +81,7 @@ function nameOf(keys: Keys): string {
 /** A value as JSON. @throws TypeError if JSON would lose a part of it */
 export function encodeValue(key: string, value: unknown): string {
   const refuse = (verb: string, what: unknown) =>
-    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON does not have`);
+    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON cannot represent`);
   const body = JSON.stringify(value) as string | undefined;
   if (body === undefined) throw refuse('is', value);
   // JSON.stringify writes maps and sets as {}, and NaN and Infinity as null. Only then is the slower check needed.

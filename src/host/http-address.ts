@@ -34,7 +34,7 @@ export function readHttpAddress(
     try {
       return file === undefined ? undefined : how(file);
     } catch (error) {
-      throw new UsageError(`${option} ${file}: ${(error as Error).message}`, 'name a file that can be read');
+      throw new UsageError(`${option} ${file}: ${(error as Error).message}`, 'pass a readable file');
     }
   };
   const tokens = read('--token-file', tokenFile, readClientTokens) ?? [];

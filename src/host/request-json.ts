@@ -28,7 +28,9 @@ export async function openRequest(
     ...(body === undefined ? {} : { 'content-type': 'application/json' }),
   };
   return send(url, { method, headers, ca, timeout: timeoutMs }, JSON.stringify(body)).catch((error) => {
-    throw error.code === 'ECONNREFUSED' ? new Error('no server listens there', { cause: error }) : error;
+    throw error.code === 'ECONNREFUSED'
+      ? new Error('no server is listening at that address', { cause: error })
+      : error;
   });
 }
 
@@ -53,7 +55,7 @@ function send(url: string, options: RequestOptions, body: unknown): Promise<Inco
     const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, options, resolve);
     // Node's agent also emits `timeout`, after 5 s of silence, for requests without one.
     if (options.timeout)
-      request.on('timeout', () => request.destroy(new Error(`no answer within ${options.timeout} ms`)));
+      request.on('timeout', () => request.destroy(new Error(`no response within ${options.timeout} ms`)));
     request.on('error', reject).end(body);
   });
 }

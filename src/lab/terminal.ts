@@ -15,7 +15,7 @@ const WORDS: { readonly [outcome in Outcome]?: (clients: string, count: number) 
   confused: () => 'a replaced write is returned beside the latest one',
   dropped: (clients) => `${clients} earlier write is lost; the later one is kept`,
   lost: (clients, count) => `${clients} ${count === 1 ? 'later write is' : `${count} later writes are`} lost`,
-  diverged: () => 'the replicas disagree for ever',
+  diverged: () => 'the replicas diverge permanently',
 };
 
 /** The results for a terminal: for each experiment its question, a line for each strategy, and the conclusion. */

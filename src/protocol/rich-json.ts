@@ -62,7 +62,7 @@ export function plainText(
     if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
     if (typeof given !== 'object' || given === null) return given;
     if (outer.some(([one]) => one === given)) {
-      onLoss?.('an object within itself', pathOf(name));
+      onLoss?.('a circular reference', pathOf(name));
       return null;
     }
     const written =
@@ -147,7 +147,7 @@ function restored(kind: unknown, plain: unknown): unknown {
     if (kind === 'Uint8Array')
       return Uint8Array.from((Array.isArray(plain.data) ? plain.data : Object.values(plain)) as number[]);
   }
-  throw new Error(`the value is no ${String(kind)}`);
+  throw new Error(`the value is not a valid ${String(kind)}`);
 }
 
 /** Whether a value may take far longer to parse than its length suggests. A pattern or a long number can take seconds. */
@@ -182,7 +182,8 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
         holder = value as Fields;
         value = holder[name];
       }
-      if (onFault !== undefined && isCostly(kind, value)) throw new Error('the value is costly');
+      if (onFault !== undefined && isCostly(kind, value))
+        throw new Error('the value is too expensive to parse');
       (holder as Fields)[path.at(-1) as string] = restored(kind, value);
     } catch {
       onFault?.(entry);

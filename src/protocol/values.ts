@@ -179,7 +179,7 @@ export function findJsonFault(text: string, value: unknown, name: string): strin
   if (fault !== null) return `${name} must not contain ${fault}`;
   const literal = inexactNumber(`{"body":{"value":${text}}}`)?.literal;
   if (literal === undefined) return null;
-  return `the number ${literal.slice(0, 60)} would come back as ${Number(literal)}, because numbers are doubles; send it as a string`;
+  return `the number ${literal.slice(0, 60)} would be rounded to ${Number(literal)}, because numbers are doubles; send it as a string`;
 }
 
 /** A number that a double cannot hold, and the field of the body that contains it. */
@@ -227,7 +227,7 @@ function isKept([, part, field = '', , member]: readonly string[], level: number
 /** The text of error 12 for such a number. */
 export function inexactField({ field, literal }: InexactNumber): string {
   const number = quoted(literal).slice(1, -1);
-  return `field "${field}" must hold numbers that a double can hold, not ${number} (it would come back as ${Number(literal)}); send it as a string`;
+  return `field "${field}" must hold numbers that a double can hold, not ${number} (it would be rounded to ${Number(literal)}); send it as a string`;
 }
 
 /** Whether a number has the same value after it was converted to a double and back. */

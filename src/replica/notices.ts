@@ -7,13 +7,12 @@ import type { Notice } from '../protocol/notice.ts';
 
 /** Builds the notice that `node` has lost acknowledged log entries or, if `isOver` is true, has recovered them. */
 export function recoveryNotice(node: string, isOver: boolean): Notice {
-  if (isOver)
-    return { kind: 'log restored', text: `${node} has all log entries again, and votes and counts again` };
+  if (isOver) return { kind: 'log restored', text: `${node} has recovered its log and is voting again` };
   return {
     kind: 'log lost',
     text:
       `${node} has lost log entries: its data directory is empty or an old copy. ${node} does not vote and does not ` +
-      'count until it has them again. It gets them by itself while a majority of the other members runs',
+      'count towards a majority until it has recovered them, which is automatic while a majority of the other members is running',
   };
 }
 
@@ -44,7 +43,7 @@ export function recoveryHint(context: RaftContext): string {
 export function strangerNotice(from: string, cluster = ''): Notice {
   const text =
     `ignored a message from ${JSON.stringify(from)}, which belongs to another cluster; ` +
-    'carry messages only between nodes of one cluster. If that cluster has replaced this one, or the other way round, ' +
+    'route messages only between nodes of one cluster. If that cluster has replaced this one, or the other way round, ' +
     'start the old node with an empty data directory and --join';
   return { kind: 'foreign message', text, stranger: { from, cluster } };
 }

@@ -88,9 +88,12 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const openResponses = new OpenResponses(app.server, limits.unreadBytes);
   const admit = (request: FastifyRequest) => {
     if (openResponses.count - openResponses.streams > limits.openRequests)
-      throw unavailable('too many requests are open', 429);
+      throw unavailable('too many concurrent requests', 429);
     if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
-      throw unavailable(`${request.ip} sends more than ${limits.requestsPerSecond} requests a second`, 429);
+      throw unavailable(
+        `${request.ip} exceeded the limit of ${limits.requestsPerSecond} requests per second`,
+        429,
+      );
   };
   const toHttpError = createErrorConverter(requestLog);
   app.addHook('onRequest', (request, reply, done) => {
@@ -114,7 +117,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     if (!wantsEvents(request) || status !== 200) {
       metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
       if (status < 500 && ms > limits.slowMs && !isWait(request))
-        requestLog.add(request, reply, status, 'this is slow');
+        requestLog.add(request, reply, status, 'slow request');
     }
     done();
   });
@@ -306,7 +309,7 @@ function convertFrameworkError({ statusCode = 500, message }: FastifyError, body
   const tooLarge = `the body is too large; the limit is ${bodyLimit} bytes`;
   const text = statusCode === 413 ? tooLarge : message;
   if (statusCode < 500) return new HttpError(statusCode, ERROR.malformedRequest, text);
-  return new HttpError(500, ERROR.crash, 'an internal error; the log of the node has the details');
+  return new HttpError(500, ERROR.crash, "internal error; see the node's log for details");
 }
 
 /** Answers a request that the HTTP parser has rejected, and closes the connection. */

@@ -76,14 +76,14 @@ export function conflictBackend(
     },
     addMetrics(registry) {
       const { gauge, latencies } = createMetricHelpers(registry);
-      gauge('healthy', '0 if the node has failed', () => (node.failure === null ? 1 : 0));
-      gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
+      gauge('healthy', '0 if the node has failed, otherwise 1', () => (node.failure === null ? 1 : 0));
+      gauge('open_requests', 'Pending client requests', () => node.openRequests);
       gauge('conflict_store_keys', 'Keys on this node, tombstones included', () => node.size);
       gauge('conflict_store_ready', '1 if the node has caught up with its cluster', () =>
         node.obstacle === null ? 1 : 0,
       );
       addDiskMetrics(registry, () => node.disk?.use);
-      latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
+      latencies('disk_sync_duration_seconds', 'Duration of disk syncs', node.syncs);
       addFormatMetrics(registry, format);
       addPeerMetrics(registry, () => node.peers());
     },

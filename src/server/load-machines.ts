@@ -26,7 +26,7 @@ export async function loadMachines(
     const hook = exported.authorize ?? (exported.default as Exports | null | undefined)?.authorize;
     const isHook = hook !== undefined && machinesIn({ hook }, file).length === 0;
     if (isHook && typeof hook !== 'function')
-      throw new UsageError(`the export "authorize" of ${file} is no function`, 'see docs/access.md');
+      throw new UsageError(`the export "authorize" of ${file} is not a function`, 'see docs/access.md');
     if (isHook) hooks.set(hook, file);
     if (!isHook || machinesIn(exported, file).length > 0)
       all.push(...requireMachines(exported, file).map((one) => ({ ...one, file: relative('.', file) })));
@@ -38,7 +38,7 @@ export async function loadMachines(
     );
   const [authorize] = hooks.keys();
   if (authorize === undefined) return all;
-  if (all.length === 0) throw new UsageError(`${files[0]} exports no machine`, 'export a machine of XState');
+  if (all.length === 0) throw new UsageError(`${files[0]} exports no machine`, 'export an XState machine');
   return all.map((one) => ({ ...one, authorize }));
 }
 
@@ -82,5 +82,5 @@ export async function loadPolyfills(file: string): Promise<void> {
 export function requireMachines(exported: Exports, file: string): readonly Exported[] {
   const found = machinesIn(exported, basename(file).replace(/\..*$/, ''));
   if (found.length > 0) return found;
-  throw new UsageError(`${file} exports no machine`, 'export a machine of XState');
+  throw new UsageError(`${file} exports no machine`, 'export an XState machine');
 }

@@ -204,7 +204,9 @@ const FIELDS = {
     ),
   ),
   storeSchema: v.optional(
-    text('1 to 63 small letters, digits and underscores', (name) => /^(?!pg_|\d)[a-z\d_]{1,63}$/.test(name)),
+    text('1 to 63 lowercase letters, digits and underscores', (name) =>
+      /^(?!pg_|\d)[a-z\d_]{1,63}$/.test(name),
+    ),
   ),
   leaseMs: v.optional(wholeNumber(600_000, 300)),
   advertise: v.optional(address),
@@ -277,8 +279,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   const { id, electionTimeoutMs, heartbeatMs } = given;
   if (given.join !== undefined && given.cluster !== undefined) {
     throw new UsageError(
-      `${formatOption('join')} and ${formatOption('cluster')} exclude each other`,
-      'a node that joins learns the members by itself',
+      `${formatOption('join')} and ${formatOption('cluster')} are mutually exclusive`,
+      'a joining node discovers the members automatically',
     );
   }
   if (heartbeatMs >= Math.max(2, electionTimeoutMs)) {
@@ -364,7 +366,7 @@ function createFileReader(formatOption: FormatOption) {
     } catch (error) {
       throw new UsageError(
         `${formatOption(field)} ${path}: ${(error as Error).message}`,
-        'name a file as in docs/deploy.md',
+        'see docs/deploy.md for the expected file',
       );
     }
   };
@@ -386,13 +388,13 @@ function checkEtcd(given: Fields, tls: Tls | null, formatOption: FormatOption) {
   const other = (['store', 'workload'] as const).find((field) => given[field] !== undefined);
   if (other !== undefined)
     throw new UsageError(
-      `${port} and ${formatOption(other)} exclude each other`,
+      `${port} and ${formatOption(other)} are mutually exclusive`,
       "leave one out: only the Raft store serves etcd's protocol",
     );
   if (given.tokenFile !== undefined && etcdClientCa === undefined) {
     throw new UsageError(
       `${port} would bypass ${formatOption('tokenFile')}, because etcd's clients send no such token`,
-      `admit them by their certificates, with TLS and ${clientCa} (docs/etcd.md)`,
+      `authenticate them with client certificates, with TLS and ${clientCa} (docs/etcd.md)`,
     );
   }
   const ca = etcdClientCa && createFileReader(formatOption)('etcdClientCa', etcdClientCa, readCertificates);
@@ -470,7 +472,7 @@ function checkConflictStore(given: Fields, formatOption: FormatOption): Conflict
     );
   if (stray !== undefined) {
     throw new UsageError(
-      `${formatOption(stray)} and ${workload} exclude each other`,
+      `${formatOption(stray)} and ${workload} are mutually exclusive`,
       `leave one out: the conflict store has no actors and no leader, keeps its keys on disk, and needs all its nodes in ${formatOption('cluster')}`,
     );
   }

@@ -186,7 +186,7 @@ async function awaitDatabase(
     if (monotonicMs() >= warnedMs + AWAY.warnMs) {
       warnedMs = monotonicMs();
       log.warn(
-        `${problem.message}; this worker waits for it, and is not ready. If that lasts, ${problem.hint}`,
+        `${problem.message}; this worker is not ready and will keep retrying. If the problem persists, ${problem.hint}`,
       );
     }
     await pause(AWAY.retryMs);
@@ -284,9 +284,9 @@ function createBackend(parts: Parts): OpenBackend {
         addActorMetrics(registry, { ...parts, counts, backlog: () => worker.owner?.backlog ?? null });
         addFormatMetrics(registry, database.format);
         addPeerMetrics(registry, () => router.transport?.peers() ?? []);
-        gauge('healthy', '0 if the node has failed', () => (worker.failure === null ? 1 : 0));
-        gauge('open_requests', 'Requests of clients that have no answer yet', () => router.openRequests);
-        gauge('watchers', 'Clients that watch changes', () => streams.size);
+        gauge('healthy', '0 if the node has failed, otherwise 1', () => (worker.failure === null ? 1 : 0));
+        gauge('open_requests', 'Pending client requests', () => router.openRequests);
+        gauge('watchers', 'Open watch streams', () => streams.size);
         gauge('worker_has_lease', '1 if this worker has a session in the database', () =>
           worker.hasLease ? 1 : 0,
         );
@@ -298,7 +298,7 @@ function createBackend(parts: Parts): OpenBackend {
         gauge('worker_partitions', 'Partitions that this worker owns', () => worker.partitions);
         counter(
           'worker_lost_sessions_total',
-          'Sessions that have ended against the will of this worker',
+          'Sessions that ended unexpectedly',
           () => worker.counts.lostSessions,
         );
         counter(
@@ -311,7 +311,7 @@ function createBackend(parts: Parts): OpenBackend {
           'Age of the oldest open transaction that holds vacuum back',
           () => oldTransactions.ageMs / 1000,
         );
-        latencies('database_commit_duration_seconds', 'Time of a group commit', worker.commitTimes);
+        latencies('database_commit_duration_seconds', 'Duration of group commits', worker.commitTimes);
       },
       closeStreams: () => streams.close(),
     };

@@ -86,8 +86,8 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   if (options.isManualInit && isNew && voters.length === 1) {
     await storage.close();
     throw new UsageError(
-      `${options.dataDir} is empty, no member has called, and ${formatOption('manualInit')} forbids a new cluster`,
-      'start the other members first. To found a cluster with this node alone, start it once without that option',
+      `${options.dataDir} is empty, no member has connected, and ${formatOption('manualInit')} prevents bootstrapping a new cluster`,
+      'start the other members first. To bootstrap a cluster with this node alone, start it once without that option',
     );
   }
   const disk = await open(storage, id, voters, log);
@@ -127,7 +127,8 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   node = running;
   if (joinUrl === null && running.status().lastIndex === 0) explainWaiting(options, voters, log);
   running.leaderChanges.subscribe(({ leader, term }) => {
-    const who = leader === id ? 'this node leads' : leader === null ? 'no known leader' : `${leader} leads`;
+    const who =
+      leader === id ? 'this node is the leader' : leader === null ? 'no known leader' : `${leader} leads`;
     log.info(`${who}, term ${term}`);
   });
   running.notices.subscribe((notice) => logNotice(log, notice));
@@ -228,12 +229,12 @@ function joinInBackground(
 function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly string[], log: Logger): void {
   if (voters.length === 0) {
     log.warn(
-      `${id} belongs to an existing cluster, and waits for the data from its leader. ` +
+      `${id} belongs to an existing cluster and is waiting for data from its leader. ` +
         'For a new cluster, stop all nodes and delete their directories',
     );
   } else if (isManualInit) {
     log.warn(
-      `${id} has no data, and waits for the leader of its cluster. For a new cluster, start all first members, and run: ` +
+      `${id} has no data and is waiting for the leader of its cluster. For a new cluster, start all initial members, and run: ` +
         'npx actorum admin init --via URL',
     );
   }
@@ -391,8 +392,8 @@ async function guardFounder(
   node.notices.subscribe(({ stranger }) => {
     if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !isAlone()) return;
     const text =
-      `${id} has started a second cluster: ${stranger.from} belongs to another one that a node ${id} has founded. To return ` +
-      `to that, move ${dataDir} away, and start ${id} with ${formatOption('join')}; it lacks all writes in that directory. To keep ` +
+      `${id} has started a second cluster: ${stranger.from} belongs to an earlier cluster bootstrapped by a node named ${id}. To return ` +
+      `to that cluster, move ${dataDir} away, and start ${id} with ${formatOption('join')}; it lacks all writes in that directory. To keep ` +
       'the new cluster, stop the nodes of the other one, and start this node again';
     afterThisTurn(() => node.replica.halt(text));
   });
@@ -401,7 +402,7 @@ async function guardFounder(
     .pipe(filter(hasGrown), take(1))
     .subscribe(() =>
       log.warn(
-        `${id} has founded this cluster, and might found another one after the loss of ${dataDir}; ` +
+        `${id} bootstrapped this cluster, and could bootstrap a second one if ${dataDir} is lost; ` +
           `add ${formatOption('manualInit')} to its options`,
       ),
     );
@@ -442,7 +443,7 @@ async function openTransport(
       writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
       renameSync(`${file}.new`, file);
     } catch (error) {
-      options.onWarning(`the addresses of the other nodes are not saved: ${(error as Error).message}`);
+      options.onWarning(`could not save the peer addresses: ${(error as Error).message}`);
     }
   };
   const known = { ...readSavedInvitation(dataDir)?.addresses, ...peers };

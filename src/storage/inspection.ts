@@ -105,7 +105,7 @@ function verify<V>(engine: Engine<V>, codec: Codec<V>, newest: Superblock | null
   for (const [key, value] of engine.range('\x01', '\xff'.repeat(8))) {
     items += 1;
     bytes += codec.bytes(value);
-    if (!isKey(key)) damage.add(`${describeKey(key)} is of no known kind`);
+    if (!isKey(key)) damage.add(`${describeKey(key)} has an unknown record type`);
     else if (key[0] !== 'B' && !isTorn(key, newest) && codec.open(key, value) === undefined) {
       damage.add(`${describeKey(key)} is damaged`);
     }

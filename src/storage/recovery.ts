@@ -54,7 +54,7 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = S
   // A newer format may have other kinds of records, which are no damage.
   checkFormat(engine, codec);
   for (const { from, to } of OUTSIDE) {
-    for (const key of engine.keys(from, to)) throw damaged(`${describeKey(key)} is of no known kind`);
+    for (const key of engine.keys(from, to)) throw damaged(`${describeKey(key)} has an unknown record type`);
   }
   const {
     newest,
@@ -129,7 +129,7 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last }: S
   const { from, to } = allOf('L');
   for (const record of engine.range(from, to)) {
     const [key] = record;
-    if (!isKey(key)) throw damaged(`${describeKey(key)} is of no known kind`);
+    if (!isKey(key)) throw damaged(`${describeKey(key)} has an unknown record type`);
     if (batchOf(key) > batch) torn.push(key);
     else if (firstOf(key) > last || lastOf(key) <= base.index || batchOf(key) < latestBatch)
       garbage.push(key);
@@ -157,7 +157,7 @@ function sortItems<V>(engine: Engine<V>, superblock: Superblock, withState: bool
   const generations: Garbage[] = [];
   const checked = (key: Key) => {
     if (isKey(key)) return key;
-    throw damaged(`${describeKey(key)} is of no known kind`);
+    throw damaged(`${describeKey(key)} has an unknown record type`);
   };
   const sort = ({ from, to }: KeyRange, validity: Validity) => {
     let before: Key | null = null;

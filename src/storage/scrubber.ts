@@ -47,7 +47,7 @@ export class Scrubber<V> {
     this.#from = null;
     for (const record of range) {
       const [key] = record;
-      if (!isKey(key)) throw damaged(`${describeKey(key)} is of no known kind`);
+      if (!isKey(key)) throw damaged(`${describeKey(key)} has an unknown record type`);
       if (placeOf(key) !== place) {
         if (count >= records) {
           this.#from = key;

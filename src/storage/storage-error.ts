@@ -30,7 +30,7 @@ export class StorageError extends Error {
 
 /** What to do when acknowledged data is lost. */
 export const RESTORE =
-  'if the other nodes of its cluster run, empty the directory and start the node again: it gets its data from them';
+  'if the rest of the cluster is running, empty the directory and start the node again to copy the data from its peers';
 
 /** @param fault names the record and the damage, such as "log record 17 is damaged" */
 export function damaged(fault: string): StorageError {

@@ -9,7 +9,7 @@ export type Problem = { readonly problem: string };
 export function parseHeader(line: string): TraceHeader | Problem {
   const value = parseJson(line);
   if (!isFields(value) || value.format !== TRACE_FORMAT) {
-    return { problem: `is no trace: its first line has no "format":"${TRACE_FORMAT}"` };
+    return { problem: `is not a trace: its first line has no "format":"${TRACE_FORMAT}"` };
   }
   if (value.version !== TRACE_VERSION) {
     return {
@@ -17,7 +17,7 @@ export function parseHeader(line: string): TraceHeader | Problem {
     };
   }
   if (!isTexts(value.nodes) || !isTexts(value.charts) || typeof value.ran !== 'string') {
-    return { problem: 'has a damaged header: "ran" must be a text, "nodes" and "charts" lists of texts' };
+    return { problem: 'has a damaged header: "ran" must be a string, "nodes" and "charts" lists of strings' };
   }
   return value as unknown as TraceHeader;
 }
@@ -26,7 +26,7 @@ export function parseHeader(line: string): TraceHeader | Problem {
 export function parseRecord(line: string): TraceRecord | Problem {
   const value = parseJson(line);
   if (value === undefined) return { problem: 'is not JSON' };
-  if (!isFields(value)) return { problem: 'is JSON but no record' };
+  if (!isFields(value)) return { problem: 'is JSON but not a record' };
   const checks = CHECKS.get(value.kind);
   if (checks === undefined) {
     return { problem: `is a record of the unknown kind ${JSON.stringify(value.kind)}` };

@@ -96,7 +96,7 @@ export class Connection {
   /** Shows the other end that this one is alive, and closes the connection if it has been silent for too long. */
   tick(): void {
     this.#silentTicks += 1;
-    if (this.#silentTicks > SILENT_TICKS) this.drop(`silent for ${(SILENT_TICKS * TICK_MS) / 1000} s`);
+    if (this.#silentTicks > SILENT_TICKS) this.drop(`unresponsive for ${(SILENT_TICKS * TICK_MS) / 1000} s`);
     else this.say(this.#splitter.isWithinLine ? 'receiving' : 'alive');
   }
 
@@ -138,7 +138,7 @@ export class Connection {
     if (word === 'alive' || word === 'receiving') return;
     const value = parseJson(json);
     if (word !== '' && value !== undefined) return this.#handlers.onWord(word, value);
-    this.drop(`it sent ${JSON.stringify(text.slice(0, 40))}, which is no message of a node`);
+    this.drop(`it sent ${JSON.stringify(text.slice(0, 40))}, which is not a peer message`);
   }
 
   #splitterOf(limitBytes: number): LineSplitter {

@@ -74,7 +74,7 @@ const WARN_AFTER_MS = 3000;
 const CLOSING_MS = 300;
 /** How long a connection may take for its handshake, in ticks. */
 const HANDSHAKE_TICKS = 12;
-const NO_HANDSHAKE = 'it sent no handshake: only nodes of actorum may connect here';
+const NO_HANDSHAKE = 'it sent no handshake: only Actorum nodes may connect here';
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
@@ -172,7 +172,8 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   }
 
   function missed(name: string, peer: Peer, reason: string | null, needsHelp: boolean): void {
-    if (peer.downSinceMs === null) onInfo(`lost the connection to ${name}: ${reason ?? 'it has closed it'}`);
+    if (peer.downSinceMs === null)
+      onInfo(`lost the connection to ${name}: ${reason ?? 'closed by the peer'}`);
     peer.downSinceMs ??= monotonicMs();
     peer.refusal = reason?.startsWith(REFUSED) ? reason.slice(REFUSED.length) : undefined;
     const isLong = monotonicMs() - peer.downSinceMs >= WARN_AFTER_MS;
@@ -339,7 +340,7 @@ function refusalOf(
   if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
   if (from === id) {
     return theirStart === start
-      ? `the address of ${to} leads ${id} to itself: correct it`
+      ? `the address of ${to} points to ${id} itself: correct it`
       : `another node at ${there} is also called ${id}: stop one of them, or give it another --id`;
   }
   if (to !== id) return `this is ${id}, and not ${to}: correct the address of ${to}`;
@@ -347,7 +348,7 @@ function refusalOf(
   for (const [connection, other] of others) {
     const place = other.addresses[from]?.address;
     // Only one process can listen at an address, so the earlier one is gone.
-    if (place === there || !connection.isLively) connection.drop('its node has started again');
+    if (place === there || !connection.isLively) connection.drop('the peer has restarted');
     else return `${from} runs at ${place} and at ${there}: stop one of them, or give it another --id`;
   }
   return null;

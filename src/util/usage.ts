@@ -73,8 +73,8 @@ const WRITE_FAILURES: { readonly [code: string]: string } = {
   ENOENT: 'its folder does not exist',
   ENOTDIR: 'part of its path is a file',
   EEXIST: 'part of its path is a file',
-  EACCES: 'this user may not write there',
-  EPERM: 'this user may not write there',
+  EACCES: 'permission denied',
+  EPERM: 'permission denied',
   EROFS: 'its file system is read-only',
   ENOSPC: 'the device is full',
 };

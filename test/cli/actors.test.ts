@@ -122,7 +122,10 @@ it('explains failures, reports refusals, and prints JSON', async () => {
   expect(await actors('delete', 'job', 'x')).toMatchObject({ code: 0, out: 'job x does not exist\n' });
   expect(await json('delete', 'job', '--all', '--limit', '2')).toEqual([{ changed: 2, refused: [] }]);
   const dead = await run('http://127.0.0.1:1', 'list', 'job', '--timeout-s', '1');
-  expect(dead).toMatchObject({ code: 1, err: expect.stringContaining('no server listens there') });
+  expect(dead).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('no server is listening at that address'),
+  });
 });
 
 it('check-upgrade groups the actors that would not fit, and neither changes nor invokes anything', async () => {

@@ -189,7 +189,7 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
     [lines.toSpliced(3, 1).join('\n'), 'checksum'],
     [whole.replace('"value":1,', '"value":2,'), 'checksum'],
     [whole + whole, 'is damaged'],
-    ['{}\n', 'no backup'],
+    ['{}\n', 'not an Actorum backup'],
     ['', 'is empty'],
     [older, 'was written by an earlier version of actorum'],
     [malformed, 'nothing is restored'],

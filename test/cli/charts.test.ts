@@ -121,13 +121,13 @@ describe('actorum charts', () => {
     [['--format', 'gif'], '--format is "gif"', `it takes ${inWords(FORMATS.map(({ name }) => name))}`],
     [
       ['--overview', '--format', 'json'],
-      '--overview does not go with --format json',
+      '--overview does not work with --format json',
       'it takes --format mermaid, svg, png, html',
     ],
     [['./none.ts'], 'there is no file "./none.ts"', `looked for ${resolve('none.ts')}`],
     [
       ['src/util/due-queue.ts'],
-      'src/util/due-queue.ts exports no machine of XState 5',
+      'src/util/due-queue.ts does not export an XState 5 machine',
       'it exports DueQueue (function)',
     ],
     [['raft', '--watch'], '--watch needs a FILE and --out DIR', 'try: npx actorum charts --help'],

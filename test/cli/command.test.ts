@@ -58,7 +58,7 @@ test.each([
   [['f', '--frob=1'], 'there is no option --frob; try: npx actorum try --help'],
   [['f', '--ofset', '1'], 'there is no option --ofset; did you mean --offset?'],
   [['--frob', '--help'], 'there is no option --frob; try: npx actorum try --help'],
-  [['f', '-q', '--mode', 'vv'], '--quiet does not work with --mode; leave one of the two out'],
+  [['f', '-q', '--mode', 'vv'], '--quiet does not work with --mode; remove one of them'],
   [
     ['f', 'postgres://me:s3/cr@t@db/shop'],
     'unexpected argument "postgres://…@db/shop"; try: npx actorum try --help',

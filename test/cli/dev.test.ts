@@ -76,7 +76,9 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   expect(await add()).toBe(1);
 
   save('counter.ts', `${machine('./lib/step.mjs')} const = ;`);
-  await expect.poll(() => dev.log, PATIENT).toMatch(/counter\.ts:12:\d+[\s\S]*The previous code runs on/);
+  await expect
+    .poll(() => dev.log, PATIENT)
+    .toMatch(/counter\.ts:12:\d+[\s\S]*The previous code is still running/);
   expect(await problem()).toContain('counter.ts:12');
   expect(await add()).toBe(2);
 

@@ -54,7 +54,7 @@ describe('actorum lab', () => {
       /last writer wins .*\n +dropped write: w2 by bob at n\d, at \d+ ms .*\n +its acknowledgement: write_ok to bob/,
     );
     expect(text).toMatch(
-      /an entry a client .*\n +concurrent: both siblings are returned: w1 \{alice:1\}, w2 \{bob:1\}\n/,
+      /one entry per client .*\n +concurrent: both siblings are returned: w1 \{alice:1\}, w2 \{bob:1\}\n/,
     );
   });
 

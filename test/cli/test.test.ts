@@ -49,7 +49,8 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(page).toContain(`<dt>operations served</dt><dd>${share}`);
     const total = results.operations.all.total.toLocaleString('en-US');
     expect(text).toMatch(new RegExp(`^ {2}all +${total} `, 'm'));
-    expect(page).toContain(`<dt>operations</dt><dd>${total}<`);
+    expect(page).toContain(`<dt>operations under load</dt><dd>${total}<`);
+    expect(page).toMatch(/<small>after the load: \d+ more</);
   });
 
   test('does not answer while n1 is cut off, and comes back', async () => {
@@ -167,7 +168,7 @@ describe.concurrent('a cluster that does not', () => {
     expect(text).toContain('n2 answers code 10 (not supported) to read: does it implement lin-kv?');
     expect(text).toContain('FAILED: the program does not support this workload.');
     expect(text).not.toMatch(/every node has answered|did not recover/);
-    expect(results.notes.join()).toContain('no leader was recognized');
+    expect(results.notes.join()).toContain('no leader was detected');
   });
 
   test('is less available than was asked for', async () => {

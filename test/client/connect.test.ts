@@ -91,10 +91,10 @@ describe('the operations', () => {
     [() => client({ timeoutMs: 0 }), 'option "timeoutMs" is 0'],
     [
       () => client({ consistency: 'strong' }),
-      'option "consistency" is "strong": it is "linearizable" or "session"',
+      'option "consistency" is "strong": it must be "linearizable" or "session"',
     ],
-    [() => client().put('x', undefined), 'the value of key "x" is undefined, which JSON does not have'],
-    [() => client().put('x', 1 / 0), 'the value of key "x" is Infinity, which JSON does not have'],
+    [() => client().put('x', undefined), 'the value of key "x" is undefined, which JSON cannot represent'],
+    [() => client().put('x', 1 / 0), 'the value of key "x" is Infinity, which JSON cannot represent'],
     [() => client().put('x', { cart: new Set(['tea']) }), 'the value of key "x" contains a Set'],
     [() => client().put('x', [null, Number.NaN]), 'the value of key "x" contains NaN'],
     [() => client({ index: '41' }), 'option "index" is the text "41"'],
@@ -139,9 +139,13 @@ describe('failures', () => {
   );
 
   test.each([
-    ['refused', false, 'no success within 5000 ms: no server listens there; `actorum serve` starts one'],
+    [
+      'refused',
+      false,
+      'no success within 5000 ms: no server is listening at that address; `actorum serve` starts one',
+    ],
     ['busy', false, 'no success within 5000 ms: 503 there is no leader. It was not applied.'],
-    ['lost', 'unknown', 'no answer within 2000 ms. It may have been applied'],
+    ['lost', 'unknown', 'no response within 2000 ms. It may have been applied'],
     ['cut', 'unknown', 'read ECONNRESET'],
     ['unsure', 'unknown', '504 no answer from the leader'],
   ] as const)('the deadline passes with the fault "%s"', async (fault, applied, text) => {
@@ -187,7 +191,7 @@ describe('failures', () => {
   test('answers that are not from a node are refused', async () => {
     const fetch = async () => new Response('<h1>It works!</h1>');
     const error = await errorOf(client({ fetch }).get('x'));
-    expect(error.message).toContain('the answer is not JSON: "<h1>It works!</h1>"');
+    expect(error.message).toContain('the response is not JSON: "<h1>It works!</h1>"');
   });
 });
 
@@ -212,6 +216,6 @@ describe('the session', () => {
 
   test('an older state is never shown', async () => {
     const error = await errorOf(client({ index: 7 }).get('x'));
-    expect(error.message).toContain('the answer is of index 0, but this client has seen index 7');
+    expect(error.message).toContain('the response is from index 0, but this client has seen index 7');
   });
 });

@@ -236,7 +236,7 @@ describe('damage in a data directory', () => {
     const damaged = realNode();
     damaged.init();
     expect(await damaged.exit()).toBe(1);
-    expect(damaged.log).toContain(`${file} is cut short`);
-    expect(await inspectData()).toMatchObject({ code: 1, stdout: expect.stringContaining('is cut short') });
+    expect(damaged.log).toContain(`${file} is truncated`);
+    expect(await inspectData()).toMatchObject({ code: 1, stdout: expect.stringContaining('is truncated') });
   });
 });

@@ -21,7 +21,7 @@ it.runIf(SOAK)(
       await cluster.kill(name);
       rmSync(cluster.directory(name), { recursive: true });
       await cluster.start(name);
-      while (!cluster.log(name).includes(`${name} has all log entries again`)) {
+      while (!cluster.log(name).includes(`${name} has recovered its log`)) {
         await new Promise((resolve) => setTimeout(resolve, 20));
       }
       const logs = cluster.names.map((other) => cluster.log(other)).join('');
@@ -61,7 +61,7 @@ it('a follower that returns with an old copy of its directory is reported and re
   renameSync(`${directory}.old`, directory);
   await cluster.start(name);
   await expect.poll(() => cluster.log(name), patience).toContain(`${name} has lost log entries`);
-  await expect.poll(() => cluster.log(name), patience).toContain(`${name} has all log entries again`);
+  await expect.poll(() => cluster.log(name), patience).toContain(`${name} has recovered its log`);
   // The repaired node counts for the majority again.
   await cluster.kill(other);
   await cluster.until({ type: 'write', key: 'b', value: 3 });

@@ -155,7 +155,7 @@ describe('actorum inspect', () => {
     [['--out', 'x.html'], 'inspect takes one trace, not 0'],
     [['a', 'b'], 'inspect takes one trace, not 2'],
     [['/nowhere.jsonl'], '/nowhere.jsonl does not exist'],
-    [[BUNDLE], 'is no trace: its first line has no "format":"actorum-trace"'],
+    [[BUNDLE], 'is not a trace: its first line has no "format":"actorum-trace"'],
     [['x', '--port', 'y'], '--port is "y"'],
   ])('fails with one line for the arguments %j', async (args, message) => {
     const { status, stderr } = await run(...args);

@@ -68,7 +68,7 @@ describe('numbers that a double cannot hold', () => {
 
   it('the error contains the number that would be stored', () => {
     expect(inexactField({ field: 'key', literal: '9007199254740993' })).toBe(
-      'field "key" must hold numbers that a double can hold, not 9007199254740993 (it would come back as 9007199254740992); send it as a string',
+      'field "key" must hold numbers that a double can hold, not 9007199254740993 (it would be rounded to 9007199254740992); send it as a string',
     );
   });
 });

@@ -43,7 +43,7 @@ it('the first node returns to its cluster without its directory', { retry: 2 }, 
   await restartEmpty('n1');
   await cluster.ready('n1');
   expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
-  await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|does not count/);
+  await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|not voting/);
 });
 
 it('the first node notices a member that has no leader, and sends nothing', { retry: 2 }, async () => {
@@ -78,7 +78,7 @@ it('the first node stops when the members that it could not hear return', async 
 
 it('with --manual-init, a first node that began alone does not start without its directory and its members', async () => {
   cluster = await EmbeddedCluster.plan(['n1']);
-  await expect(cluster.run('n1', '--manual-init')).rejects.toThrow('forbids a new cluster');
+  await expect(cluster.run('n1', '--manual-init')).rejects.toThrow('prevents bootstrapping a new cluster');
 });
 
 it('with --manual-init, only an operator founds a cluster, and a majority without directories waits', async () => {
@@ -94,15 +94,15 @@ it('with --manual-init, only an operator founds a cluster, and a majority withou
   await Promise.all(ids.map((id) => cluster.run(id, ...options)));
   expect(await statusAfterElections()).toMatchObject({ leader: null, term: 0 });
   expect(cluster.log('n1')).toContain('actorum admin init');
-  expect(await admin('n2', 'init')).toContain('is founded');
+  expect(await admin('n2', 'init')).toContain('has been bootstrapped');
   await Promise.all(ids.map((id) => cluster.ready(id)));
-  expect(await admin('n1', 'init')).toContain('exists already');
+  expect(await admin('n1', 'init')).toContain('already exists');
 
   for (const id of ids) await cluster.stopAbruptly(id);
   await Promise.all(['n1', 'n2'].map((id) => restartEmpty(id, ...options)));
   expect(await statusAfterElections()).toMatchObject({ leader: null, term: 0 });
   await cluster.run('n3', ...options);
-  expect(await admin('n1', 'init')).toContain('exists already');
+  expect(await admin('n1', 'init')).toContain('already exists');
 });
 
 /** Cause: only `--cluster` named the first members, so such a node knew none, and never started an election. */

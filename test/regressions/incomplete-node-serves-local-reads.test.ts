@@ -74,7 +74,7 @@ it.each(['voter', 'learner'])('a removed %s refuses reads', async (role) => {
   await admin('remove', 'n3');
   await expect.poll(() => readStatuses(cluster), { timeout: 60_000 }).toEqual([503]);
   expect((await cluster.ask('n3', 'GET', '/kv', undefined, NEW_SESSION)).body.text).toContain(
-    'n3 is no member',
+    'n3 is not a member',
   );
 });
 

@@ -15,7 +15,7 @@ it.each([
   'postgres://host/shop?ssl=true;password=s3cret',
   'postgres://host/shop?sslmode=require?password=s3cret',
 ])('a worker refuses %s, and repeats no part of it', (url) => {
-  expect(() => parseUrl(url, 'store')).toThrow(/^store: it is no URL$/);
+  expect(() => parseUrl(url, 'store')).toThrow(/^store: it is not a URL$/);
 });
 
 it.each([

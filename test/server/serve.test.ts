@@ -102,7 +102,7 @@ describe('actorum serve', () => {
       ['--cluster', 'n1=nowhere'],
       '--cluster has "n1" at "nowhere"; each node needs a name, a host and a port',
     ],
-    [['--cluster', 'n1=1.1.1.1:1', '--join', 'http://a'], '--join and --cluster exclude each other'],
+    [['--cluster', 'n1=1.1.1.1:1', '--join', 'http://a'], '--join and --cluster are mutually exclusive'],
     [
       ['--tls-cert', 'a.pem'],
       '--tls-key is missing; it takes a PEM file: certificate, key and CA belong together',

@@ -96,13 +96,13 @@ describe('the reader', () => {
   };
 
   it.each([
-    ['', 'is no trace: its first line has no "format":"actorum-trace"'],
-    ['{"format":"other"}', 'is no trace: its first line has no "format":"actorum-trace"'],
-    ['not json', 'is no trace: its first line has no "format":"actorum-trace"'],
+    ['', 'is not a trace: its first line has no "format":"actorum-trace"'],
+    ['{"format":"other"}', 'is not a trace: its first line has no "format":"actorum-trace"'],
+    ['not json', 'is not a trace: its first line has no "format":"actorum-trace"'],
     [JSON.stringify({ ...HEADER, version: 2 }), 'is a trace of version 2; this program reads version 1'],
     [
       JSON.stringify({ ...HEADER, nodes: 'n1' }),
-      'has a damaged header: "ran" must be a text, "nodes" and "charts" lists of texts',
+      'has a damaged header: "ran" must be a string, "nodes" and "charts" lists of strings',
     ],
   ])('rejects a file that begins with %j', (first, problem) => {
     expect(parseHeader(first)).toEqual({ problem });
@@ -110,7 +110,7 @@ describe('the reader', () => {
 
   it.each([
     ['{"kind":"step","t":1,"no', 'is not JSON'],
-    ['[1,2]', 'is JSON but no record'],
+    ['[1,2]', 'is JSON but not a record'],
     ['{"kind":"song","t":1}', 'is a record of the unknown kind "song"'],
     [
       '{"kind":"send","t":1,"id":7,"from":"n1"}',

@@ -155,7 +155,7 @@ describe('mistakes in the configuration', () => {
     await closeAll();
     const n1 = await open('n1', { listen: address, peers: { n2: address } });
     await eventually(() =>
-      expect(n1.warnings.join()).toContain('the address of n2 leads n1 to itself: correct it'),
+      expect(n1.warnings.join()).toContain('the address of n2 points to n1 itself: correct it'),
     );
   });
 
@@ -189,7 +189,7 @@ describe('mistakes in the configuration', () => {
 
 describe('strangers', () => {
   it.each([
-    ['a web page', 'POST / HTTP/1.1\r\n\r\n', 'it sent "POST / HTTP/1.1", which is no message of a node'],
+    ['a web page', 'POST / HTTP/1.1\r\n\r\n', 'it sent "POST / HTTP/1.1", which is not a peer message'],
     ['a message before the handshake', '{"src":"n2"}\n', 'it sent messages before its handshake'],
     ['a line without end', 'x'.repeat(300_000), 'it sent a line of more than 262144 bytes'],
   ])('are disconnected: %s', async (_, text, reason) => {

@@ -118,9 +118,9 @@ function believing(strategy: Strategy, uncertaintyMs: number): Strategy {
 
 export const commitWait: Experiment = {
   name: 'commit-wait',
-  title: 'Waiting until it is surely past',
+  title: 'Waiting out clock uncertainty',
   question:
-    'A clock with a known error gives an interval instead of a time. A write gets the latest time in the interval, and is acknowledged when that time has surely passed. What does the wait buy, and when does it fail?',
+    'A clock with a known error gives an interval instead of a time. A write gets the latest time in the interval, and is acknowledged when that time has definitely passed. What does the wait buy, and when does it fail?',
   lesson:
     'A write that begins after an acknowledgement gets a higher timestamp, anywhere in the cluster, even if no message links the two. This is external consistency. It costs twice the uncertainty on every write. It holds while every clock is within its bound; beyond that, writes are out of order, and no error says so. One of two concurrent writes is still lost: waiting orders writes, and does not merge them.',
   run(options) {

@@ -112,7 +112,7 @@ export function verdictOf(story: Story, expected: Expected): Verdict {
   const summaries: { readonly [outcome in Outcome]?: string } = {
     lost: losses,
     dropped: losses,
-    diverged: 'the replicas disagree for ever',
+    diverged: 'the replicas diverge permanently',
     siblings: `concurrent: ${ids}`,
     concurrent: `${ids} stays, concurrent with the delete`,
     refused: `refused; ${ids || 'nothing'} stays`,

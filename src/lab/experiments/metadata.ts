@@ -71,8 +71,8 @@ const REPLICATIONS = [
 ] as const;
 
 const MEASURES = [
-  { name: 'entries', title: 'Entries a key', y: 'entries', logarithmic: true },
-  { name: 'bytes', title: 'Metadata a key', y: 'bytes', logarithmic: true },
+  { name: 'entries', title: 'Entries per key', y: 'entries', logarithmic: true },
+  { name: 'bytes', title: 'Metadata per key', y: 'bytes', logarithmic: true },
   { name: 'missed', title: 'Missed conflicts', y: 'writes lost' },
   { name: 'false', title: 'False conflicts', y: 'replaced versions shown' },
 ] as const;
@@ -108,7 +108,7 @@ function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): V
     strategy: name,
     outcome: missed > 0 ? 'dropped' : wrong > 0 ? 'confused' : 'kept',
     expected: EXPECTED[name] ?? EXPECTED.others,
-    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes a key, ${few} with ${FEW} replicas`,
+    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes per key, ${few} with ${FEW} replicas`,
     evidence: [],
   };
 }
@@ -123,11 +123,11 @@ const EXPECTED: Expected = {
 
 export const metadata: Experiment = {
   name: 'metadata',
-  title: 'What it costs to know',
+  title: 'The cost of tracking causality',
   question:
-    'Vectors tell concurrent writes from later ones. How long do they get when a cluster grows from 3 to 200 nodes, with as many clients as nodes? What happens when they are cut short?',
+    'Vectors tell concurrent writes from later ones. How long do they get when a cluster grows from 3 to 200 nodes, with as many clients as nodes? What happens when they are pruned?',
   lesson:
-    'Vectors with an entry for each client grow with every client that ever wrote the key. With dots, they have an entry for each replica: on three nodes they stop growing, and stay exact. If every node holds the key, dots save nothing. Cutting vectors short does not limit them. A version that has lost entries no longer covers the versions that it replaced, so these come back as false siblings, which can cost more than the cut saved. A timestamp is tiny, but cannot tell a conflict from a correction.',
+    'Vectors with an entry for each client grow with every client that ever wrote the key. With dots, they have an entry for each replica: on three nodes they stop growing, and stay exact. If every node holds the key, dots save nothing. Pruning does not bound the total size. A version that has lost entries no longer covers the versions that it replaced, so these come back as false siblings, which can cost more than pruning saved. A timestamp is tiny, but cannot tell a conflict from a correction.',
   run(options) {
     // The clocks are right here. Waiting for them would only change the schedule.
     const settings = { ...settingsFor(options), maxEntries: MAX_ENTRIES, uncertaintyMs: 0 };

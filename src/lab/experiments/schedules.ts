@@ -99,7 +99,7 @@ export const skewLoss = scripted({
 
 export const causalSkew = scripted({
   name: 'causal-skew',
-  title: 'An answer is older than its question',
+  title: 'A correction loses to the original',
   question:
     'Alice writes at a node whose clock is fast. Bob reads her write at another node and replaces it. Does his write survive?',
   lesson:
@@ -145,7 +145,7 @@ export const tombstone = scripted({
   question:
     'Alice deletes a key, and the delete has a timestamp one hour ahead. Bob has not seen the delete. He keeps writing the key, and is told each time that he succeeded. When can he read his writes again?',
   lesson:
-    "With last-writer-wins, the delete beats every write for an hour, and no client is told. With vectors it is one more version: it replaces what its author had read, and is concurrent with Bob's writes. A Lamport clock has no hours, so it cannot be an hour ahead. A hybrid clock with a limit on drift refuses the timestamp, and commit-wait accepts no timestamps from clients.",
+    "With last-writer-wins, the delete beats every write for an hour, and no client is told. With vectors it is one more version: it replaces what its author had read, and is concurrent with Bob's writes. A Lamport clock does not measure time, so it cannot be an hour ahead. A hybrid clock with a limit on drift refuses the timestamp, and commit-wait accepts no timestamps from clients.",
   steps: ({ nodes }, first, second) => [
     { type: 'write', atMs: 100, node: first, client: 'alice', id: 'w1' },
     { type: 'send', ...after('w1', 10), from: first, to: second },
@@ -179,7 +179,7 @@ export const tombstone = scripted({
 
 export const amnesia = scripted({
   name: 'amnesia',
-  title: 'A node forgets what it counted',
+  title: 'A node loses its counter',
   question:
     'A node takes a write, sends it to the others, and loses its memory. It restarts, takes another write, and counts it as its first. What do the other nodes do with it?',
   lesson:

@@ -65,7 +65,7 @@ export const siblings: Experiment = {
     const told = tellAll(ROUNDS);
     const curve = {
       name: 'siblings',
-      title: 'Versions side by side, with two writers in turns',
+      title: 'Siblings with two alternating writers',
       x: 'writes',
       y: 'versions',
       points: told.flatMap(({ strategy, events }) =>

@@ -68,7 +68,7 @@ function priceTable({ options, found }: Results, replication: 'all' | 'few'): st
     ...valuesOf('bytes', name).map(({ y }) => String(y)),
     ...['missed', 'false'].map((measure) => String(sum(valuesOf(measure, name), ({ y }) => y))),
   ]);
-  return markdown([['bytes a key', ...sizes, 'missed', 'false'], ...rows]);
+  return markdown([['bytes per key', ...sizes, 'missed', 'false'], ...rows]);
 }
 
 /** A Markdown table. The first row is the head. */

@@ -7,7 +7,7 @@ import { type Context, printVector, type Replica, type Strategy, type Version } 
  */
 export const clientVectors: Strategy = {
   name: 'client-vectors',
-  title: 'Version vectors, an entry a client',
+  title: 'Version vectors, one entry per client',
   idea: 'Each version has a vector: how many writes of each client its author had read.',
   colour: '#0072b2',
   keepsSiblings: true,

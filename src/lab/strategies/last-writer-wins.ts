@@ -153,7 +153,7 @@ export const hybrid = lastWriterWins<hybridClock.HybridTime>({
 export const commitWait = lastWriterWins<number>({
   name: 'commit-wait',
   title: 'Uncertain clock, commit-wait',
-  idea: 'The timestamp is the latest possible time. A write is acknowledged when that has surely passed.',
+  idea: 'The timestamp is the latest possible time. A write is acknowledged when that has definitely passed.',
   colour: '#8a63d2',
   compare: (a, b) => a - b,
   print: (ms) => `${Math.round(ms - EPOCH_MS)} ms`,

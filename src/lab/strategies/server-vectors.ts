@@ -19,7 +19,7 @@ type Held = {
  */
 export const serverVectors: Strategy = {
   name: 'server-vectors',
-  title: 'One vector a key, an entry a node, no dots',
+  title: 'One vector per key, no dots',
   idea: 'A write whose client had read all versions replaces them. Any other write is added.',
   colour: '#7f7f7f',
   keepsSiblings: true,

@@ -136,7 +136,7 @@ export function applyRestore(
   const refused = (text: string) => ({ type: 'error', code: ERROR.abort, text }) as const;
   if (op.id !== status.id) {
     if (op.action === 'abort') return DONE;
-    if (status.phase !== 'over') return { ...RESTORING, text: 'another restore is under way' };
+    if (status.phase !== 'over') return { ...RESTORING, text: 'another restore is in progress' };
     if (op.action !== 'load' || op.part !== 0) return refused('the restore was aborted');
     if ([LEASES, ...KEY_PREFIXES, ACTORS, OUTBOX].some((prefix) => items.page(prefix, null, 1).length > 0))
       return refused('the cluster is not empty; restore into nodes with new data directories');

@@ -17,7 +17,7 @@ export type ReadObstacle =
 
 /** The errors for the obstacles that are not worth waiting for. Each text follows the name of the node. */
 export const READ_REFUSALS = {
-  notMember: 'is no member of the cluster; add it, or ask another node',
+  notMember: 'is not a member of the cluster; add it, or ask another node',
   recovering: 'is still receiving the data of the cluster; ask another node',
 } as const;
 

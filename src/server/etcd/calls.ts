@@ -195,6 +195,6 @@ export class Calls {
     if (error instanceof HttpError)
       return this.#hasLeader ? new RpcError(status.UNAVAILABLE, error.message) : etcdError('noLeader');
     this.#log.error(`a call on the etcd port has failed: ${(error as Error).stack}`);
-    return new RpcError(status.INTERNAL, 'an internal error; the log of the node has the details');
+    return new RpcError(status.INTERNAL, "internal error; see the node's log for details");
   }
 }

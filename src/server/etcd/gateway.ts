@@ -54,7 +54,7 @@ async function route(
   if (request.headers.origin !== undefined)
     throw new RpcError(
       status.PERMISSION_DENIED,
-      'the etcd port refuses web pages; use the HTTP port with --allow-origin',
+      'the etcd port refuses browser requests; use the HTTP port with --allow-origin',
     );
   if (request.url === '/version') return send(response, 200, JSON.stringify(VERSION));
   const method = findMethod(request);

@@ -226,7 +226,7 @@ async function listAlarms(member: Member, { action, alarm }: pb.AlarmRequest) {
   if (action !== pb.AlarmRequest_AlarmAction.GET)
     throw unimplemented(
       'changes of alarms',
-      '"actorum admin compact", or add disk space. NOSPACE then ends by itself',
+      '"actorum admin compact", or add disk space. NOSPACE then clears automatically',
     );
   return { header: member.header(), alarms: alarm === pb.AlarmType.CORRUPT ? [] : findAlarms(member) };
 }

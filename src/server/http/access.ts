@@ -65,7 +65,7 @@ export function checkToken(
     throw new HttpError(
       401,
       ERROR.abort,
-      `${text}; send "Authorization: Bearer TOKEN", or give commands of actorum --token-file`,
+      `${text}; send "Authorization: Bearer TOKEN", or pass --token-file to the actorum command`,
       {
         'www-authenticate': 'Bearer',
       },
@@ -114,7 +114,7 @@ export function createOriginCheck({
     if (origin === undefined && host === accepted) return false;
     const name = stripPort(host);
     if (!name.startsWith('[') && !isOwn(name)) {
-      const text = `this node is not called ${JSON.stringify(name)}; use its IP address, or start it with --allow-host ${name} (allowHost)`;
+      const text = `the host name ${JSON.stringify(name)} is not allowed; use the node's IP address, or start it with --allow-host ${name} (allowHost)`;
       throw new HttpError(403, ERROR.abort, text);
     }
     if (tokens === null || hasHook()) accepted = host;
@@ -124,7 +124,7 @@ export function createOriginCheck({
     if (!isListed && (page === host.toLowerCase() || (own.has(stripPort(page)) && !origins.includes('*'))))
       return false;
     if (!isListed && !origins.includes('*')) {
-      const text = `requests from pages of other sites are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
+      const text = `cross-origin requests are refused; start the node with --allow-origin ${origin.slice(0, 200)} (allowOrigin) to allow this one`;
       throw new HttpError(403, ERROR.abort, text);
     }
     // Set the CORS headers on the raw response, because event streams bypass Fastify's reply headers.

@@ -93,7 +93,7 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 
 /** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
 const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
-const HIDDEN_ERROR = 'the actor has failed';
+const HIDDEN_ERROR = 'the actor is suspended';
 
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
   const all = revive(JSON.parse(text));

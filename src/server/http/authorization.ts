@@ -271,7 +271,7 @@ function denied(text: string, status: 401 | 403): HttpError {
 
 /** Builds the 500 error for an `authorize` hook that has thrown. `stack` is logged, but not sent to the client. */
 function hookFailed(stack: string): HttpError {
-  const text = 'the authorize hook has failed; the log of the node has the details';
+  const text = "the authorize hook failed; see the node's log for details";
   return Object.assign(new HttpError(500, ERROR.temporarilyUnavailable, text), {
     stack: `authorize: ${stack}`,
   });

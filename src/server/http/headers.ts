@@ -35,7 +35,7 @@ export function checkKey(key: string, name: string): string {
   if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
   if (key === '.' || key === '..') {
     throw malformed(
-      `the ${name} is ${JSON.stringify(key)}, which clients remove from addresses; choose another one`,
+      `the ${name} is ${JSON.stringify(key)}, which clients remove from URLs; choose another one`,
     );
   }
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short keys need no byte count.
@@ -106,7 +106,7 @@ export function parseIndex(text: unknown, name: string): number | null {
   const index = typeof text === 'string' && /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(index)) return index;
   throw malformed(
-    `${name} is ${JSON.stringify(text)}; it must be a whole number, such as an index of an earlier answer`,
+    `${name} is ${JSON.stringify(text)}; it must be a whole number, such as an index from an earlier response`,
   );
 }
 

@@ -139,7 +139,7 @@ function add(
     method: app.supportedMethods.filter((method) => !taken.includes(method)),
     url,
     handler: ({ method }) => {
-      const text = `${method} is not possible here; the methods are ${allow}`;
+      const text = `${method} is not allowed here; the allowed methods are ${allow}`;
       throw new HttpError(405, ERROR.notSupported, text, { allow });
     },
   });

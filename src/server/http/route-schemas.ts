@@ -54,23 +54,23 @@ const FILTER_PARAMETERS = Object.fromEntries(
 /** The description and the schema of each query parameter. */
 export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
-  limit: ['The most items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
+  limit: ['Maximum number of items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
   after: ['The `next` of the previous page', TEXT],
   at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
-  lease: ['The id of a lease whose end deletes the key', TEXT],
-  since: ['A stream or a wait begins after this index or cursor', CURSOR],
+  lease: ['The id of a lease to attach the key to', TEXT],
+  since: ['Starts the stream or long poll after this index or cursor', CURSOR],
   tag: ['A tag of an active state', TEXT],
   wait: [
-    'How long the node waits for `state`, `tag` and `status`, or without them for the end; `30s` by default',
+    'How long to wait for `state`, `tag` and `status`, or for the actor to finish if none is given; `30s` by default',
     TEXT,
   ],
   ...FILTER_PARAMETERS,
   'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
-  all: ['Needed without a filter', FLAG],
-  local: ['This node answers from what it knows', FLAG],
-  progress: ['Adds how much of the log each member has', FLAG],
+  all: ['Required if no filter is given', FLAG],
+  local: ['Returns the local view of this node', FLAG],
+  progress: ['Includes the replication progress of each member', FLAG],
 } as const;
 
 type Parameter = keyof typeof PARAMETERS;
@@ -189,7 +189,7 @@ export const OPERATIONS: Operations = {
   'GET /actors/:type/*': [
     {
       id: 'getActor',
-      summary: 'Reads an actor, waits for a state, or sends each later snapshot',
+      summary: 'Reads an actor, waits for a state, or streams its snapshots',
       query: QUERIES.actor,
       headers: READ,
       answer: named('Snapshot'),
@@ -270,11 +270,11 @@ export const OPERATIONS: Operations = {
       ),
     },
   ],
-  'GET /actors': [{ id: 'listTypes', summary: 'The types of actors', answer: fields({ types: NAMES }) }],
+  'GET /actors': [{ id: 'listTypes', summary: 'Lists the actor types', answer: fields({ types: NAMES }) }],
   'POST /actors': [
     {
       id: 'watchActors',
-      summary: 'Sends the later snapshots of many actors',
+      summary: 'Streams the snapshots of several actors',
       body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR })) }),
       media: EVENTS,
     },
@@ -304,7 +304,7 @@ export const OPERATIONS: Operations = {
   'POST /batch': [
     {
       id: 'batch',
-      summary: 'Carries out many calls for single keys and actors',
+      summary: 'Runs a batch of key and actor requests',
       body: listOf(fields({ method: TEXT, path: TEXT }, { headers: OBJECT, body: TEXT })),
       answer: listOf(fields({ status: INDEX, headers: OBJECT, body: ANY })),
     },
@@ -312,7 +312,7 @@ export const OPERATIONS: Operations = {
   'GET /kv/*': [
     {
       id: 'getKey',
-      summary: 'Reads a key, or sends its changes',
+      summary: 'Reads a key, or streams its changes',
       query: QUERIES.key,
       headers: READ,
       answer: ANY,
@@ -326,7 +326,7 @@ export const OPERATIONS: Operations = {
   'DELETE /kv': [
     {
       id: 'deletePrefix',
-      summary: 'Deletes all keys with a prefix at one index',
+      summary: 'Atomically deletes all keys with a prefix',
       query: ['prefix'],
       headers: ['Idempotency-Key'],
       answer: fields({ deleted: INDEX, index: INDEX }),
@@ -370,13 +370,11 @@ export const OPERATIONS: Operations = {
       answer: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES }),
     },
   ],
-  'POST /leases/:id/renew': [
-    { id: 'renewLease', summary: 'Starts the TTL of a lease again', answer: fields(LEASE) },
-  ],
+  'POST /leases/:id/renew': [{ id: 'renewLease', summary: 'Renews a lease', answer: fields(LEASE) }],
   'DELETE /leases/:id': [
     {
       id: 'revokeLease',
-      summary: 'Ends a lease, and deletes its keys',
+      summary: 'Revokes a lease and deletes its keys',
       headers: ['Idempotency-Key'],
       answer: WRITTEN,
     },
@@ -384,7 +382,7 @@ export const OPERATIONS: Operations = {
   'GET /kv': [
     {
       id: 'listKeys',
-      summary: 'Lists keys, or sends their changes',
+      summary: 'Lists keys, or streams their changes',
       query: QUERIES.keys,
       headers: READ,
       answer: pageOf(fields({ key: TEXT, value: ANY, index: INDEX }), TEXT),
@@ -405,7 +403,7 @@ export const OPERATIONS: Operations = {
       ),
     },
   ],
-  'GET /health': [{ id: 'getHealth', summary: 'Whether the node works', answer: OBJECT }],
+  'GET /health': [{ id: 'getHealth', summary: 'Whether the node is healthy', answer: OBJECT }],
   'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
   'GET /status': [
     { id: 'getStatus', summary: 'The health of all members, and what needs attention', answer: OBJECT },
@@ -423,25 +421,29 @@ export const OPERATIONS: Operations = {
   'POST /members': [
     {
       id: 'changeMembers',
-      summary: 'One step of a change of members',
+      summary: 'Performs one step of a membership change',
       body: fields({}, { add: NAMES, learners: NAMES, remove: NAMES, if_index: INDEX }),
       answer: OBJECT,
     },
   ],
   'POST /init': [
-    { id: 'init', summary: 'Founds a cluster whose nodes wait for that', answer: fields({ founded: FLAG }) },
+    {
+      id: 'init',
+      summary: 'Bootstraps a cluster started with `--manual-init`',
+      answer: fields({ founded: FLAG }),
+    },
   ],
   'POST /compact': [
     {
       id: 'compact',
-      summary: 'Returns the space of deleted data on this node to its file system',
+      summary: 'Releases unused disk space on this node',
       answer: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
     },
   ],
   'GET /peers': [
     {
       id: 'getPeers',
-      summary: 'What a joining node must know',
+      summary: 'Cluster information for a joining node',
       answer: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
     },
   ],
@@ -454,11 +456,11 @@ export const OPERATIONS: Operations = {
       answer: OBJECT,
     },
   ],
-  'GET /backup': [{ id: 'backup', summary: 'The whole state at one moment', media: 'application/jsonl' }],
+  'GET /backup': [{ id: 'backup', summary: 'A consistent snapshot of all data', media: 'application/jsonl' }],
   'POST /restore': [
     { id: 'restore', summary: 'A part of a restore, for `actorum restore`', body: OBJECT, answer: OBJECT },
   ],
-  'GET /trace': [{ id: 'trace', summary: 'All that the node does from now on', media: 'application/jsonl' }],
+  'GET /trace': [{ id: 'trace', summary: 'Streams a live trace of the node', media: 'application/jsonl' }],
 };
 
 const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
@@ -486,7 +488,7 @@ export function conflictOperations(mode: Mode): Operations {
   const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
   const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
   return {
-    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key, as this node has it', answer: read }],
+    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key from the local replica', answer: read }],
     'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, answer: fields(written) }],
     'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, answer: fields(deleted) }],
     'GET /kv': [

@@ -49,7 +49,7 @@ export function checkWhere({ actors }: Caller, type: ActorType, where: readonly 
     marks.size === 0 ? 'add it to meta.indexes' : `its indexes are ${[...marks.keys()].join(', ')}`;
   const problem = `${type.name} has no index ${JSON.stringify(unknown.name)}`;
   if (actors.hasOtherCode?.(type.name))
-    throw unavailable(`${problem} on this worker; repeat the request until the deploy has ended`);
+    throw unavailable(`${problem} on this worker; retry when the deploy has finished`);
   throw malformed(`${problem}; ${known}`);
 }
 

@@ -390,8 +390,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
     if (!(result.reason instanceof HttpError)) throw result.reason;
     const { status, message } = result.reason;
     const id = page[position]?.id;
-    if (status === 412)
-      return { id, text: `${actor} ${id} took a step after its selection; select it again` };
+    if (status === 412) return { id, text: `${actor} ${id} changed after it was selected; select it again` };
     if (status < 429) return { id, text: message };
     throw new HttpError(
       504,

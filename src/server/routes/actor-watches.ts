@@ -384,7 +384,7 @@ export async function waitFor(
   const conclude = async () => {
     const { text, written } = await readActor(read, null);
     if (text !== null && take(written, text)) return text;
-    const problem = `${type} ${id} has not met the condition within ${waitMs} ms; ask again`;
+    const problem = `${type} ${id} has not met the condition within ${waitMs} ms; poll again`;
     throw new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {});
   };
   const timers = new NamedTimers();

@@ -81,7 +81,7 @@ export class BackupReader {
       start = end + 1;
     }
     if (start < bytes.length) this.#unfinished.push(bytes.subarray(start));
-    if (this.#lines === 0 && this.content.bytes > 4096) throw new Error('this is no backup of actorum');
+    if (this.#lines === 0 && this.content.bytes > 4096) throw new Error('this is not an Actorum backup');
     return records;
   }
 
@@ -89,7 +89,7 @@ export class BackupReader {
   end(): BackupContent {
     if (this.content.bytes === 0) throw new Error('the backup is empty');
     if (this.#hasEnded && this.#unfinished.length === 0) return this.content;
-    if (this.#lines === 0) throw new Error('this is no backup of actorum');
+    if (this.#lines === 0) throw new Error('this is not an Actorum backup');
     throw new Error(
       `the backup is ${this.#hasEnded ? 'damaged' : 'incomplete'}: it ends after line ${this.#lines}`,
     );
@@ -116,7 +116,7 @@ export class BackupReader {
 
   #header(text: string): void {
     const header = parseJson(text);
-    if (!isFields(header) || header.format !== FILE_TYPE) throw new Error('this is no backup of actorum');
+    if (!isFields(header) || header.format !== FILE_TYPE) throw new Error('this is not an Actorum backup');
     const version = Number(header.version);
     if (!isSupported(version))
       throw new Error(`the backup was written by ${describeWriter(version)}; use that version`);

@@ -45,7 +45,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
     GET: async (request, reply) => {
       const kind = classifyClient(request);
       if (open[kind] >= MAX_BACKUPS)
-        throw unavailable(`${MAX_BACKUPS} backups are under way at this node`, 429);
+        throw unavailable(`${MAX_BACKUPS} backups are in progress at this node`, 429);
       open[kind] += 1;
       const sent = store.backup(async (header, pages) => {
         async function* pieces() {
@@ -101,7 +101,7 @@ function parseRestore(text: string, format: ClusterFormat): RestoreOperation {
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;
-  throw malformed('the body is no valid part of a backup; use "actorum restore"');
+  throw malformed('the body is not a valid part of a backup; use "actorum restore"');
 }
 
 /** The records of a backup are stored as they are, so each member must be able to read them. */

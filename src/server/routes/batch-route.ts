@@ -125,7 +125,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
 }
 
 function throwTooLong(): never {
-  throw new HttpError(504, ERROR.timeout, 'the answers of this batch are too long; repeat this call alone');
+  throw new HttpError(504, ERROR.timeout, 'the batch response is too large; retry this call on its own');
 }
 
 /** Returns a function that runs tasks in groups of `size`. Between two groups it yields to the event loop. */

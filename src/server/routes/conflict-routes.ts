@@ -32,11 +32,11 @@ const NO_CONDITIONS =
 const REFUSED_HEADERS = [
   ['If-Match', NO_CONDITIONS],
   ['If-None-Match', NO_CONDITIONS],
-  ['Idempotency-Key', 'another node would not recognise the repetition. Read the key to learn the outcome'],
+  ['Idempotency-Key', 'another node would not recognise a duplicate. Read the key to learn the outcome'],
   ['Actorum-Index', 'there is no log. Ask the same node again to read your own writes'],
 ].map(([name = '', reason]) => ({
   header: name.toLowerCase(),
-  text: `the conflict store does not take ${name}: ${reason}`,
+  text: `the conflict store does not support ${name}: ${reason}`,
 }));
 
 export function addConflictRoutes(routes: RouteContext, node: ConflictNode): void {
@@ -204,7 +204,7 @@ function parseContext(node: ConflictNode, key: string, { headers }: FastifyReque
   if (vector !== null) return vector;
   throw malformed(
     `Actorum-Context is ${JSON.stringify(context.slice(0, 60))}, which is not a context of the key ${JSON.stringify(key)} ` +
-      'in this cluster; read the key, and send the "context" of that answer unchanged',
+      'in this cluster; read the key, and send the "context" from that response unchanged',
   );
 }
 

@@ -54,7 +54,7 @@ export function createMetrics(addOthers: (registry: Registry) => void): Metrics 
   const seconds = addHistogram(
     registry,
     'actorum_http_request_duration_seconds',
-    'Time from the headers of a request to the end of its answer',
+    'Time from receiving the request headers to finishing the response',
     LATENCY_BUCKETS,
   );
   const routes: {
@@ -127,28 +127,24 @@ export function addRaftMetrics(registry: Registry, node: ServedNode, streams: ()
     measurements,
   });
   const status = () => node.status();
-  gauge('raft_is_leader', '1 if this node leads', () => (status().role === 'leader' ? 1 : 0));
+  gauge('raft_is_leader', '1 if this node is the leader', () => (status().role === 'leader' ? 1 : 0));
   gauge('raft_has_leader', '1 if this node knows the leader', () => (status().leader === null ? 0 : 1));
   gauge('raft_term', 'The current term', () => status().term);
-  gauge('raft_last_index', 'The last index of the own log', () => status().lastIndex);
-  gauge('raft_commit_index', 'The last index that a majority has', () => status().commitIndex);
-  gauge('raft_applied_index', 'The last index that is applied', () => status().appliedIndex);
-  gauge('raft_voters', 'Nodes that vote', () => status().membership.voters.length);
-  gauge(
-    'raft_learners',
-    'Nodes that receive the log and do not vote',
-    () => status().membership.learners.length,
-  );
-  gauge('healthy', '0 if the node has failed', () => (status().failure === null ? 1 : 0));
-  gauge('open_requests', 'Requests of clients that have no answer yet', () => node.openRequests);
-  gauge('watchers', 'Clients that watch changes', streams);
+  gauge('raft_last_index', 'Last index in the local log', () => status().lastIndex);
+  gauge('raft_commit_index', 'Highest committed index', () => status().commitIndex);
+  gauge('raft_applied_index', 'Highest applied index', () => status().appliedIndex);
+  gauge('raft_voters', 'Number of voters', () => status().membership.voters.length);
+  gauge('raft_learners', 'Number of learners', () => status().membership.learners.length);
+  gauge('healthy', '0 if the node has failed, otherwise 1', () => (status().failure === null ? 1 : 0));
+  gauge('open_requests', 'Pending client requests', () => node.openRequests);
+  gauge('watchers', 'Open watch streams', streams);
   gauge(
     'clock_skew_seconds',
     "How far the leader's clock is ahead of this node's",
     () => node.clockSkewMs / 1000,
   );
   addHealthMetrics(registry, node);
-  latencies('disk_sync_duration_seconds', 'Time that the disk needs to make writes durable', node.syncs);
+  latencies('disk_sync_duration_seconds', 'Duration of disk syncs', node.syncs);
   addPeerMetrics(
     registry,
     () => node.peers(),
@@ -163,13 +159,17 @@ function addHealthMetrics(registry: Registry, node: ServedNode): void {
   const catchUp = () => own()?.catchUp;
   gauge('raft_lag_entries', 'Committed entries that this node lacks', () => own()?.lagEntries ?? 0);
   gauge('raft_catching_up', '1 if this node is more than a second behind', () => (catchUp() ? 1 : 0));
-  gauge('raft_too_slow', '1 if this node receives less than the cluster writes', () =>
+  gauge('raft_too_slow', '1 if this node replicates more slowly than the cluster writes', () =>
     catchUp()?.isTooSlow ? 1 : 0,
   );
-  gauge('raft_catch_up_log_bytes', 'Log that this node must still receive', () => catchUp()?.logBytes ?? 0);
+  gauge(
+    'raft_catch_up_log_bytes',
+    'Bytes of log that this node has yet to receive',
+    () => catchUp()?.logBytes ?? 0,
+  );
   gauge(
     'raft_snapshot_received_ratio',
-    'The received share of the items of a snapshot; 0 without one',
+    'Fraction of the incoming snapshot received; 0 if there is none',
     () => {
       const snapshot = catchUp()?.snapshot;
       return snapshot ? snapshot.items / Math.max(1, snapshot.totalItems) : 0;
@@ -181,7 +181,7 @@ function addHealthMetrics(registry: Registry, node: ServedNode): void {
 export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | undefined): void {
   const { gauge } = createMetricHelpers(registry);
   gauge('disk_total_bytes', 'The size of the file system', () => disk()?.totalBytes ?? 0);
-  gauge('disk_free_bytes', 'Space that this node can still take', () => disk()?.freeBytes ?? 0);
+  gauge('disk_free_bytes', 'Free space available to this node', () => disk()?.freeBytes ?? 0);
   gauge('disk_file_bytes', 'The size of the database and the journals', () => disk()?.fileBytes ?? 0);
   gauge('disk_reusable_bytes', 'Unused space in the database', () => disk()?.reusableBytes ?? 0);
   gauge(
@@ -218,21 +218,24 @@ export function addPeerMetrics(
         for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
       },
     });
-  addPerPeer(Gauge, 'connected', '1 if there is a connection to this node', (peer) =>
-    peer.isConnected ? 1 : 0,
-  );
-  addPerPeer(Gauge, 'queue_bytes', 'Messages that wait to be sent', (peer) => peer.waitingBytes);
+  addPerPeer(Gauge, 'connected', '1 if this peer is connected', (peer) => (peer.isConnected ? 1 : 0));
+  addPerPeer(Gauge, 'queue_bytes', 'Messages queued for this peer', (peer) => peer.waitingBytes);
   addPerPeer(Gauge, 'silence_seconds', 'Time since the last message', (peer) => (peer.silentMs ?? 0) / 1000);
-  addPerPeer(Counter, 'messages_sent_total', 'Messages to this node', (peer) => peer.sent);
-  addPerPeer(Counter, 'messages_received_total', 'Messages from this node', (peer) => peer.received);
+  addPerPeer(Counter, 'messages_sent_total', 'Messages sent to this peer', (peer) => peer.sent);
+  addPerPeer(Counter, 'messages_received_total', 'Messages received from this peer', (peer) => peer.received);
   addPerPeer(
     Counter,
     'messages_dropped_total',
-    'Messages that did not fit into the queue',
+    'Messages dropped because the queue was full',
     (peer) => peer.dropped,
   );
   if (matchOf !== undefined)
-    addPerPeer(Gauge, 'match_index', 'The last index that this node has, if this node leads', matchOf);
+    addPerPeer(
+      Gauge,
+      'match_index',
+      'Last index replicated to this peer, as reported by the leader',
+      matchOf,
+    );
 }
 
 type ActorFigures = Pick<ServedNode, 'notices' | 'measurements'> & {
@@ -276,38 +279,37 @@ export function addActorMetrics(
       for (const { status, count } of groups) self.inc({ type, status }, count);
     }
   });
-  gauge(named('invocations', 'Open invocations that run or wait', 'source', 'state'), (self) => {
+  gauge(named('invocations', 'Invocations that are running or waiting', 'source', 'state'), (self) => {
     for (const [source, counts] of backlog()?.sources ?? [])
       for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
   });
-  gauge(named('outbox_events', 'Events between actors that wait for their receivers'), (self) =>
+  gauge(named('outbox_events', 'Events between actors that are queued for delivery'), (self) =>
     self.set(backlog()?.outbox.waiting ?? 0),
   );
-  gauge(
-    named('undelivered_events', 'Events between actors that are kept because the code does not know them'),
-    (self) => self.set(backlog()?.outbox.undelivered ?? 0),
+  gauge(named('undelivered_events', 'Dead letters: events that their receivers could not handle'), (self) =>
+    self.set(backlog()?.outbox.undelivered ?? 0),
   );
   const failures = new Counter(
     named(
       'actor_failures_total',
-      'Steps that have failed, actors that the code cannot read, and errors that no code has handled',
+      'Failed steps, actors that are incompatible with the code, and unhandled errors',
     ),
   );
   notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   createMetricHelpers(registry).counter(
     'executor_restarts_total',
-    "How often the process that runs the user's code has ended, or was held for too long",
+    'Restarts of the executor after it crashed or was blocked for too long',
     () => executor.restarts,
   );
   const times = {
     step: byType(
-      histogram('actor_step_duration_seconds', 'Time of a step, without its commit', STEP_BUCKETS),
+      histogram('actor_step_duration_seconds', 'Step duration, excluding the commit', STEP_BUCKETS),
     ),
     timer: byType(histogram('actor_timer_lag_seconds', 'How late timers fire', DELAY_BUCKETS)),
   };
-  const attempts = histogram('invocation_duration_seconds', 'Time of an attempt of a promise', DELAY_BUCKETS);
+  const attempts = histogram('invocation_duration_seconds', 'Duration of promise attempts', DELAY_BUCKETS);
   const retries = new Counter(
-    named('invocation_retries_total', 'Failed attempts that are repeated', 'source'),
+    named('invocation_retries_total', 'Failed attempts that were retried', 'source'),
   );
   measurements.subscribe((one) => {
     if (one.kind === 'retry') retries.inc({ source: one.source });

@@ -50,7 +50,7 @@ const bytes = (least: number) =>
       v.minLength(least),
       v.maxLength(KEY_LIMIT_BYTES),
     ),
-    `a text of ${least} to ${KEY_LIMIT_BYTES} bytes`,
+    `a string of ${least} to ${KEY_LIMIT_BYTES} bytes`,
   );
 const count = v.optional(v.custom<number>(isCount, 'a whole number'));
 const lease = v.optional(v.nullable(v.custom<string>(isLeaseId, 'the id of a lease, as a string')));

@@ -157,7 +157,7 @@ function take(directory: string, own: string): () => void {
   }
   throw new StorageError(
     'locked',
-    'other processes keep taking the directory',
+    'other processes keep locking the directory',
     'start one process at a time',
   );
 }
@@ -207,14 +207,14 @@ function removeHolders(directory: string, through: number): void {
 }
 
 const PERMISSION = ['this user may not use the directory', 'change its permissions or its owner'] as const;
-const NO_DIRECTORY = ['the path, or a part of it, is a file', 'name a directory'] as const;
+const NO_DIRECTORY = ['the path, or a part of it, is a file', 'pass the path of a directory'] as const;
 const REASONS: { readonly [code: string]: readonly [what: string, advice: string] } = {
-  ENOENT: ['the directory cannot be made', 'name a directory elsewhere'],
+  ENOENT: ['the directory cannot be created', 'choose another location'],
   ENOTDIR: NO_DIRECTORY,
   EEXIST: NO_DIRECTORY,
   EACCES: PERMISSION,
   EPERM: PERMISSION,
-  EROFS: ['the file system is read-only', 'name a directory elsewhere'],
+  EROFS: ['the file system is read-only', 'choose another location'],
   ENOSPC: ['no space is left on the device', 'free some space'],
   EDQUOT: ['the disk quota of this user is used up', 'free some space'],
 };

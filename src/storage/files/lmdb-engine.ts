@@ -160,7 +160,7 @@ class Walk {
 
   #reach(number: number): void {
     if (number >= this.#reached.length) {
-      throw this.#damaged(`is cut short: it has ${this.#reached.length} pages, and refers to page ${number}`);
+      throw this.#damaged(`is truncated: it has ${this.#reached.length} pages, and refers to page ${number}`);
     }
     if (this.#reached[number] === 1) throw this.#badPage(number);
     this.#reached[number] = 1;

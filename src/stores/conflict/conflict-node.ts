@@ -223,14 +223,14 @@ export class ConflictNode {
   changeMembers(add: readonly string[], remove: readonly string[]): string | null {
     const { metadata } = this.#replica;
     const isRunning = (name: string) => name === this.id || this.#isConnected(name);
-    if (!this.hasMetCluster) return `${this.id} has not met its cluster yet; ask another member`;
+    if (!this.hasMetCluster) return `${this.id} has not connected to its cluster yet; ask another member`;
     for (const name of add) {
       if (this.nodes.includes(name) || isRunning(name)) continue;
       return `${name} is not connected to ${this.id}; start it first, with itself and all members in --cluster`;
     }
     for (const name of remove) {
       if (!metadata.knows(name)) return `${name} is not a member; the members are ${this.nodes.join(', ')}`;
-      if (name === this.id) return `${name} cannot remove itself; ask a member that stays`;
+      if (name === this.id) return `${name} cannot remove itself; send the request to another member`;
       if (this.obstacle !== null && isRunning(name))
         return `${this.obstacle}. Remove ${name} when ${this.id} is ready`;
     }

@@ -161,7 +161,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
   if (toText(op.id) !== id) {
     if (op.action === 'abort') return DONE;
     if (isOpen)
-      return { type: 'error', code: ERROR.temporarilyUnavailable, text: 'another restore is under way' };
+      return { type: 'error', code: ERROR.temporarilyUnavailable, text: 'another restore is in progress' };
     if (op.action !== 'load' || op.part !== 0) return refused('the restore was aborted');
     if (!(await begin(query)))
       return refused('the cluster is not empty; restore into a new schema or database');

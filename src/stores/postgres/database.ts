@@ -23,7 +23,7 @@ export class DatabaseFailure extends Error {
     const { message, code = '', errors } = error as Error & { code?: string; errors?: Error[] };
     super(
       /client password must be/.test(message)
-        ? 'the server wants a password'
+        ? 'the server requires a password'
         : message || errors?.[0]?.message || code,
     );
     this.code = code;
@@ -241,7 +241,7 @@ export class Database {
       if (AWAY_CODE.test(error.code) || AWAY_TEXT.test(error.message))
         throw new DatabaseAway(
           `cannot reach ${this.title}: ${error.message}`,
-          'check the host and the port, and that the server runs',
+          'check the host and the port, and that the server is running',
         );
       const advice =
         ADVICE.find(([code]) => code.test(error.code || error.message))?.[1] ??
@@ -389,13 +389,14 @@ export class Database {
       throw this.#refusal(`it runs PostgreSQL ${major}`, `use ${OLDEST_SERVER} or later`);
     if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
       throw this.#refusal(`its encoding is ${encoding}`, "create a database with ENCODING 'UTF8'");
-    if (isReadOnly === 'on') throw this.#refusal('it takes no writes', 'name the primary, and not a standby');
+    if (isReadOnly === 'on')
+      throw this.#refusal('it is read-only', 'connect to the primary instead of a standby');
     const { warn } = this.#options.log;
     if (synchronous === 'off')
       warn(
         `${this.title} has synchronous_commit=off, which loses commits in a crash; this worker turns it on for its own`,
       );
-    if (fsync === 'off') warn(`${this.title} has fsync=off, so a loss of power can destroy it; turn it on`);
+    if (fsync === 'off') warn(`${this.title} has fsync=off, so a power failure can corrupt it; turn it on`);
   }
 
   /**
@@ -442,7 +443,7 @@ export class Database {
     );
     if (lack !== undefined)
       throw this.#refusal(
-        `this user lacks the right ${lack.privilege.toUpperCase()} on ${schema}.${lack.table}`,
+        `this user lacks the privilege ${lack.privilege.toUpperCase()} on ${schema}.${lack.table}`,
         `connect as the owner of the schema ${schema}`,
       );
   }
@@ -453,15 +454,15 @@ export class Database {
 }
 
 const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
-  [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server wants TLS'],
-  [/^28|wants a password/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
+  [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server requires TLS'],
+  [/^28|requires a password/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
   [/^3D000/, 'create it, or name another one'],
   [
     /^42501/,
     'connect as the owner of the schema $schema; an administrator makes one with CREATE SCHEMA $schema AUTHORIZATION USER',
   ],
-  [/^42/, 'the schema $schema has tables of another program; choose another schema'],
-  [/^E(?!RR_)/, 'check the host and the port, and that the server runs'],
+  [/^42/, 'the schema $schema contains tables from another program; choose another schema'],
+  [/^E(?!RR_)/, 'check the host and the port, and that the server is running'],
   [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
   [/^UNMET_DEMAND/, 'check the host in the URL, and the method for this user in pg_hba.conf'],
   [/CRL|REVOKED/, 'the server needs a certificate that is not revoked, and sslcrl a current list of each CA'],

@@ -111,7 +111,7 @@ function findWorkerWarnings(self: string, workers: readonly WorkerHealth[], code
   for (const { id, address, isReachable, leaseMs, leaseLeftMs } of workers) {
     if (leaseLeftMs < leaseMs / 2)
       warnings.push(
-        `${id} has not renewed its lease for ${formatMs(leaseMs - leaseLeftMs)}; others take over when it ends`,
+        `${id} has not renewed its lease for ${formatMs(leaseMs - leaseLeftMs)}; others take over when it expires`,
       );
     else if (!isReachable)
       warnings.push(

@@ -93,7 +93,7 @@ export class OldTransactions {
 function describeHolder({ pid, user, application, database, state }: Holder, ageMs: number): string {
   const harm =
     `has been open for at least ${Math.floor(ageMs / 1000)} s. ` +
-    'Vacuum cannot clean up meanwhile, so each event gets more expensive';
+    'This blocks vacuum, so each event gets more expensive';
   if (pid === null)
     return `the prepared transaction '${application}' of the user ${user} ${harm}. Commit it or roll it back`;
   const facts = [

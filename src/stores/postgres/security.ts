@@ -65,7 +65,7 @@ export function checkSecurity(
     else if (REFUSED.has(name) || SECURITY_NAME.test(name))
       // Leave the value out of the error, because it may be a secret.
       throw new UsageError(
-        `${option}: a worker cannot follow ${formatParameter(name)}`,
+        `${option}: a worker does not support ${formatParameter(name)}`,
         REFUSED.get(name) ?? 'remove it, and write sslmode=verify-full for TLS; see docs/postgres.md',
       );
   }

@@ -38,7 +38,7 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
     if (value) parameters.set(name, value);
   }
   const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
-  if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is no URL`, URL_HINT);
+  if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is not a URL`, URL_HINT);
   const formatParameter = (name: string) => variables.get(name) ?? name;
   const mode = readSslMode(parameters, option, formatParameter('sslmode'));
   let config: Config;
@@ -56,13 +56,13 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
     };
   } catch (error) {
     const reason =
-      error instanceof TypeError || error instanceof URIError ? 'it is no URL' : (error as Error).message;
+      error instanceof TypeError || error instanceof URIError ? 'it is not a URL' : (error as Error).message;
     throw new UsageError(`${option}: ${reason}`, URL_HINT);
   }
   if (config.host?.includes(','))
     throw new UsageError(
       `${option} names several hosts`,
-      'name one that leads to the primary, by DNS or a proxy',
+      'use a single host that points to the primary, by DNS or a proxy',
     );
   const given = Object.fromEntries(parameters);
   checkSecurity(given, option, formatParameter);

@@ -411,8 +411,8 @@ export class Worker {
     this.#reportedIndex = index;
     this.counts.rollbacks += 1;
     log.error(
-      `${database.title} has gone back in time: it lacks ${lack}. Actors go on from their earlier states. A restore or ` +
-        'a failover to an asynchronous standby does that; see docs/postgres.md',
+      `${database.title} has gone back in time: it lacks ${lack}. Actors continue from their earlier states. A restore or ` +
+        'a failover to an asynchronous standby can cause this; see docs/postgres.md',
     );
   }
 

@@ -46,11 +46,11 @@ export class Founding {
     if (exists()) return false;
     if (silent().length > 0)
       throw unavailable(
-        `a new cluster needs all its first members, and has no answer from ${silent().join(', ')}`,
+        `a new cluster needs all its initial members, but there is no response from ${silent().join(', ')}`,
       );
     this.#allowedUntilMs = Math.max(this.#allowedUntilMs, monotonicMs() + INIT_MS);
     await waitFor(() => this.#hasLog);
-    if (!this.#hasLog) throw unavailable('the first members have elected no leader; see their logs');
+    if (!this.#hasLog) throw unavailable('the initial members have not elected a leader; see their logs');
     return true;
   }
 

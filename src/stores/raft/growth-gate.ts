@@ -125,5 +125,5 @@ export class GrowthGate {
 function refusalOf({ id, disk }: FullestDisk, waitedMs: number): string | null {
   if (disk.isFull) return describeFullDisk(id, disk);
   if (waitedMs < MAX_WAIT_MS) return null;
-  return `the disk of ${id} is almost full, and the writes before this one may take the rest; try again`;
+  return `the disk of ${id} is almost full, and pending writes may use the remaining space; try again`;
 }

@@ -180,7 +180,8 @@ export class HealthMonitor {
     const { leader, term } = replica.raft.snapshot.context;
     const members = this.#members();
     const warnings = members.flatMap((member) => this.#warningsOf(member));
-    if (leader === null) warnings.unshift(`${id} knows no leader; bring a majority of the voters back`);
+    if (leader === null)
+      warnings.unshift(`${id} has no leader; make sure that a majority of the voters is running`);
     return { node: id, leader, term, members, warnings };
   }
 
@@ -209,7 +210,7 @@ export class HealthMonitor {
   }
 
   #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
-    if (!isReachable) return [`${id} does not answer; start it, or remove it from the cluster`];
+    if (!isReachable) return [`${id} is not responding; start it, or remove it from the cluster`];
     const warnings: string[] = [];
     if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));

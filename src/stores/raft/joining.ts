@@ -22,7 +22,7 @@ export async function fetchInvitation(
 ): Promise<Invitation> {
   const join = `${formatOption('join')} ${url}`;
   const { status, body } = await requestJson(`${url}/peers`, access).catch((error: Error) => {
-    throw new UsageError(`${join}: ${error.message}`, 'name the HTTP address of a running member');
+    throw new UsageError(`${join}: ${error.message}`, 'pass the HTTP address of a running member');
   });
   if (status === 200 && isFields(body) && isFields(body.addresses) && typeof body.cluster === 'string') {
     return body as Invitation;
@@ -30,11 +30,11 @@ export async function fetchInvitation(
   if (status === 401 || status === 403) {
     throw new UsageError(
       `${join} needs an admin token`,
-      `the first admin token in ${formatOption('tokenFile')} must be one of the cluster`,
+      `the first admin token in ${formatOption('tokenFile')} must be valid in that cluster`,
     );
   }
-  const text = isFields(body) ? String(body.text) : 'no node of actorum answers there';
-  throw new UsageError(`${join}: ${text}`, 'name the HTTP address of a running member');
+  const text = isFields(body) ? String(body.text) : 'no Actorum node responds at that address';
+  throw new UsageError(`${join}: ${text}`, 'pass the HTTP address of a running member');
 }
 
 /** Thrown when requests sent to the `--join` address have not reached a leader for `ANSWER_MS`. */

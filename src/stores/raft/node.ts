@@ -249,7 +249,7 @@ export class ClusterNode implements NodeCore {
     const checkpoint = this.#disk.openSnapshot();
     if (checkpoint !== null && checkpoint.checkpoint.index > appliedIndex) {
       checkpoint.close();
-      throw unavailable('this node is installing a snapshot of the leader');
+      throw unavailable('this node is installing a snapshot from the leader');
     }
     idempotency.flush();
     return { index: revision, items: items.freeze(checkpoint) };

@@ -4,7 +4,7 @@ import type { Fault } from './fault.ts';
 export const clockSkew: Fault<number> = {
   name: 'clock-skew',
   colour: '#c2277c',
-  help: 'the wall clock of a node jumps by up to so much, either way',
+  help: "a node's wall clock jumps forwards or backwards by up to this much",
   parameter: { unit: 'MS', min: 0, max: 1e9, usual: 1000 },
   shiftsClocks: true,
   perSecond: 1,

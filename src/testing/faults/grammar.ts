@@ -40,7 +40,10 @@ export function readInjection(text: string, faults: readonly Fault[] = FAULTS): 
   const [, name = '', parameter, rate] = /^([^:@]*)(?::([^@]*))?(?:@(.*))?$/.exec(text) ?? [];
   const fault = faults.find((one) => one.name === name);
   if (text === 'none' || text === 'all')
-    throw new UsageError(`--nemesis has "${text}" beside other faults`, `${text} stands alone`);
+    throw new UsageError(
+      `--nemesis has "${text}" beside other faults`,
+      `${text} cannot be combined with other faults`,
+    );
   if (fault === undefined) {
     const names = ['none', 'all', ...faults.map((one) => one.name)];
     throw new UsageError(`--nemesis contains "${text}"`, `it takes ${inWords(names)}`);

@@ -7,7 +7,7 @@ import type { Fault } from './fault.ts';
 export const ioError: Fault<'sync' | null> = {
   name: 'io-error',
   colour: '#6f8f12',
-  help: 'a write to a disk fails; its node stops until somebody restarts it',
+  help: 'a write to a disk fails; its node stops until it is restarted',
   parameter: { words: { sync: 'the sync after the write fails' } },
   needsSimulator: true,
   perSecond: 0.1,

@@ -6,7 +6,7 @@ export const killAll: Fault<'torn' | null> = {
   name: 'kill-all',
   colour: '#7d1a20',
   stops: 'down',
-  help: 'the same for all nodes at once',
+  help: 'all nodes crash at once, as in a power failure',
   parameter: { words: { torn: TORN } },
   needsDisk: true,
   perSecond: 0.1,

@@ -8,7 +8,7 @@ export const kill: Fault<'leader' | 'torn' | null> = {
   name: 'kill',
   colour: '#c4232b',
   stops: 'down',
-  help: 'a node ends at once, loses what its disk has not synced, and starts again',
+  help: 'a node crashes, loses its unsynced writes, and restarts',
   parameter: { words: { leader: 'the leader', torn: TORN } },
   needsDisk: true,
   perSecond: 0.2,

@@ -5,8 +5,10 @@ export const lostDisk: Fault<'old-copy' | null> = {
   name: 'lost-disk',
   colour: '#3f9142',
   stops: 'down',
-  help: 'a node restarts with an empty disk; never so many that a majority has',
-  parameter: { words: { 'old-copy': 'with an old copy of its disk, if the others have all that is lost' } },
+  help: 'a node restarts with an empty disk; this never affects a majority at once',
+  parameter: {
+    words: { 'old-copy': 'with an old copy of its disk, provided that other nodes have the lost data' },
+  },
   needsSimulator: true,
   perSecond: 0.1,
   drawn: { share: 0.25, as: ['@0.5', ':old-copy@0.5'] },

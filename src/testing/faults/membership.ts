@@ -7,7 +7,7 @@ import type { Fault, FaultyCluster, MemberChange } from './fault.ts';
 export const membership: Fault<null> = {
   name: 'membership',
   colour: '#34608f',
-  help: 'nodes are added, promoted and removed, also the leader or several at once',
+  help: 'nodes are added, promoted and removed, including the leader or several at once',
   parameter: null,
   needsOwnNodes: true,
   perSecond: 0.5,

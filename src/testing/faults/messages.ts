@@ -6,7 +6,7 @@ import type { Fault, LinkFault } from './fault.ts';
 export const loss = ofShare('loss', 0.05, {
   name: 'loss',
   colour: '#b06a00',
-  help: 'a share of the messages between nodes is lost',
+  help: 'a fraction of the messages between nodes is dropped',
   drawn: { share: 0.5, as: [':0.02', ':0.2'] },
 });
 
@@ -14,7 +14,7 @@ export const loss = ofShare('loss', 0.05, {
 export const duplicate = ofShare('duplicate', 0.05, {
   name: 'duplicate',
   colour: '#8a7400',
-  help: 'a share arrives twice, the second time up to 500 ms later',
+  help: 'a fraction of the messages is delivered again, up to 500 ms later',
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
 });
 
@@ -22,7 +22,7 @@ export const duplicate = ofShare('duplicate', 0.05, {
 export const reorder = ofShare('reorder', 0.1, {
   name: 'reorder',
   colour: '#7a5c48',
-  help: 'a share is delayed by up to 500 ms, so that later ones overtake them',
+  help: 'a fraction of the messages is delayed by up to 500 ms, so that later ones overtake them',
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
 });
 
@@ -30,7 +30,7 @@ export const reorder = ofShare('reorder', 0.1, {
 export const late = ofShare('late', 0.02, {
   name: 'late',
   colour: '#7a5c48',
-  help: 'a share arrives 1 to 10 s late, perhaps after a restart of its receiver',
+  help: 'a fraction of the messages arrives 1 to 10 s late, perhaps after a restart of its receiver',
   drawn: { share: 0.25, as: [':0.01', ':0.1'] },
 });
 
@@ -38,7 +38,7 @@ export const late = ofShare('late', 0.02, {
 export const veryLate = ofShare('veryLate', 0.02, {
   name: 'very-late',
   colour: '#54402f',
-  help: 'a share arrives 1 to 3 minutes late; use it with --time-limit 240',
+  help: 'a fraction of the messages arrives 1 to 3 minutes late; use it with --time-limit 240',
   drawn: { share: 0, as: [''] },
   needsSimulator: true,
 });
@@ -47,7 +47,7 @@ export const veryLate = ofShare('veryLate', 0.02, {
 export const clientLoss = ofShare('clientLoss', 0.05, {
   name: 'client-loss',
   colour: '#b06a00',
-  help: 'a share of the requests and answers of clients is lost',
+  help: 'a fraction of client requests and responses is dropped',
   drawn: { share: 0.25, as: [':0.02', ':0.2'] },
   needsSimulator: true,
 });
@@ -56,7 +56,7 @@ export const clientLoss = ofShare('clientLoss', 0.05, {
 export const bandwidth: Fault<number> = {
   name: 'bandwidth',
   colour: '#a667d8',
-  help: 'each link carries so many megabytes per second',
+  help: 'each link is limited to this many megabytes per second',
   parameter: { unit: 'MB', min: 0, max: 100000, usual: 5 },
   needsSimulator: true,
   perSecond: null,

@@ -5,7 +5,7 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
   name: 'partition',
   colour: '#6b4fc4',
   help: 'links between two groups of nodes, or a single link, are cut',
-  parameter: { words: { 'one-way': 'in one direction only', leader: 'the leader alone is cut off' } },
+  parameter: { words: { 'one-way': 'in one direction only', leader: 'the leader is isolated' } },
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.5, as: ['@0.2', '@1', ':one-way@0.5', ':leader@0.5'] },

@@ -5,7 +5,7 @@ export const pause: Fault<'leader' | null> = {
   name: 'pause',
   colour: '#00788c',
   stops: 'paused',
-  help: 'a node stops, and later receives everything that arrived meanwhile',
+  help: 'a node freezes, and later receives everything that arrived meanwhile',
   parameter: { words: { leader: 'the leader' } },
   perSecond: 0.2,
   isTraced: true,

@@ -12,11 +12,11 @@ const KINDS = {
 export const slowDisk: Fault<'one' | 'leader' | null> = {
   name: 'slow-disk',
   colour: '#4b6a20',
-  help: 'syncs of a disk take up to 500 ms longer for a while',
+  help: 'disk syncs take up to 500 ms longer for a while',
   parameter: {
     words: {
       one: 'a bit longer, for 5 to 15 s',
-      leader: "of the leader's disk 350 ms longer, for 5 to 15 s",
+      leader: '350 ms longer on the leader, for 5 to 15 s',
     },
   },
   needsOwnNodes: true,

@@ -9,7 +9,7 @@ export const stuckDisk: Fault<null> = {
   name: 'stuck-disk',
   colour: '#2f5d3a',
   stops: 'down',
-  help: 'a disk writes nothing any more; up to 1.5 s later its node is killed and restarts',
+  help: 'a disk stops completing writes; up to 1.5 s later its node is killed and restarts',
   parameter: null,
   needsSimulator: true,
   perSecond: 0.2,

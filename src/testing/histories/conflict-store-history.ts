@@ -69,7 +69,7 @@ export function storeHistory(events: readonly HistoryEvent[]): StoreHistory {
         throw new HistoryError(
           placeOf(invocation),
           'value',
-          `is ${show(invocation.value)}, as of another write`,
+          `is ${show(invocation.value)}, the same as in another write`,
         );
       }
       const acknowledged = outcome === 'ok';

@@ -100,7 +100,7 @@ function sentenceOfOne(key: Json, { need, needed, operation }: Step): string | n
     return `${node} found ${needed} at key ${show(key)}, which no client had written`;
   }
   if (need !== NEED.presentButNot) return null;
-  return `${node} found another value than ${needed} at key ${show(key)}, but no client had written one`;
+  return `${node} found a value other than ${needed} at key ${show(key)}, but no client had written one`;
 }
 
 /**

@@ -101,7 +101,7 @@ function checkInvocation(event: HistoryEvent, current: Pair | undefined): void {
     'process',
     current.completion === undefined
       ? `is ${event.process}, whose ${began} is still open; a process does one thing at a time`
-      : `is ${event.process}, which ended when its ${began} became info; go on under a new process number`,
+      : `is ${event.process}, which ended when its ${began} became info; continue with a new process number`,
   );
 }
 

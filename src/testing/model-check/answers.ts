@@ -81,8 +81,8 @@ export class Answers {
     if (end - until > GROWTH) throw new Error(`one step leads to more than ${GROWTH} messages`);
     if (end - first > MAX_MESSAGES) {
       throw new UsageError(
-        `more than ${MAX_MESSAGES} messages are under way`,
-        'let no actor send without end: limit how often it repeats a message',
+        `more than ${MAX_MESSAGES} messages are in flight`,
+        'limit how often an actor resends a message',
       );
     }
     return holes === 0 ? end : this.#closeHoles(to, first, end);

@@ -55,7 +55,7 @@ export function formatTrace(model: Model, { violation, cycle }: CheckResult): st
     `${String(i + 1).padStart(4)}  ${line[0]?.padEnd(widths[0] as number)}  ${line[1]?.padEnd(widths[1] as number)}  ${line[2]}`.trimEnd();
   const told = lines.map(print);
   if (cycle === null) return told.join('\n');
-  const end = rest.length === 0 ? '      and nothing more can happen' : '      and then, for ever:';
+  const end = rest.length === 0 ? '      and nothing more can happen' : '      and then, forever:';
   return [...told, end, ...rest.map((line, i) => print(line, i + lines.length))].join('\n');
 }
 

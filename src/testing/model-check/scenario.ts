@@ -77,7 +77,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
     shared: 0,
     bounds: `${maxEvents} ${
       guess === null
-        ? 'events of clients (maxEvents)'
+        ? 'client events (maxEvents)'
         : `guessed events, out of ${[CREATE, ...copy.events.map(({ event }) => event)]
             .slice(copy.events.length === 0 ? 0 : 1)
             .map((one) => plainText(one))

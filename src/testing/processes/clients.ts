@@ -20,7 +20,7 @@ export type ClientOptions = {
 };
 
 const NO_CODE =
-  'sent an error without an integer "code"; the outcome is unknown, as in Maelstrom, whose Go library writes a timeout so';
+  'sent an error without an integer "code"; the outcome is unknown, as in Maelstrom, whose Go library reports timeouts this way';
 
 /** A timeout passes in steps, so that a stall of this process uses up only one of them. */
 const TIMEOUT_STEPS = 10;

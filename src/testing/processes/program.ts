@@ -70,7 +70,7 @@ export function whyNotStarted(file: string, error: Error): string {
   const interpreter = line.trim().split(/\s/)[0] ?? '';
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || interpreter === '') return error.message;
   if (line.endsWith('\r'))
-    return `its first line, "#!${line.trim()}", ends as on Windows (CR LF instead of LF)`;
+    return `its first line, "#!${line.trim()}", has a Windows line ending (CR LF instead of LF)`;
   return `its first line names the interpreter ${interpreter}, which does not exist`;
 }
 

@@ -126,7 +126,7 @@ export function writeIndex(root: string): string | null {
     const shown = names.sort().reverse().slice(0, MAX_RUNS);
     const some = shown.length < names.length ? `The newest ${shown.length} of ` : '';
     const body = `<h1>${TITLE}</h1>
-<p class="facts">${some}${counted(names.length, 'run')}. Each test writes this page again.</p>
+<p class="facts">${some}${counted(names.length, 'run')}. This page is updated after each test.</p>
 <ol>${shown.map((name) => entry(root, name)).join('\n')}</ol>`;
     // Several tests may share a store.
     const draft = `${file}.${process.pid}`;

@@ -44,7 +44,7 @@ export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource
     nodes,
     facts: [
       ['', counted(concurrency, 'client')],
-      ['', Number.isFinite(rate) ? `${rate} operations a second requested` : 'as fast as possible'],
+      ['', Number.isFinite(rate) ? `${rate} ops/s requested` : 'as fast as possible'],
       ['', latency.meanMs === 0 ? 'no added latency' : `${latency.meanMs} ms of latency (${latency.kind})`],
       ...Object.entries(clockOffsetsMs).map(([node, ms]) => ['clock of', clockText(node, ms)] as const),
     ],
@@ -115,7 +115,7 @@ export function clockText(node: string, offsetMs: number): string {
 }
 
 const NO_LEADER =
-  'faults of the leader hit any node, because no leader was recognized: only its messages show it, such as append_entries with a term';
+  'leader faults hit random nodes because no leader was detected; detection needs messages such as append_entries with a term';
 
 const MORE_LOAD =
   'to exercise every fault, raise --time-limit, --rate or the rate of the fault; a partition needs two nodes';
@@ -215,7 +215,7 @@ export function checkRun(
       ...(more > 0 ? [`${more} more findings like these`] : []),
       ...findings.notes,
       ...(valid !== true && load !== null && !program.isOurs && beyond.length > 0
-        ? [`Maelstrom makes partitions only, and this run had other faults, too: ${beyond.join(', ')}`]
+        ? [`Maelstrom injects only partitions, but this run also had other faults: ${beyond.join(', ')}`]
         : []),
       ...(verdict.notes ?? []),
     ],

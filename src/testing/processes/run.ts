@@ -291,7 +291,7 @@ export class Run {
       this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
     const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
     const isServed = await awaitAllAnswers(options, members, () => runner.performer(-1), onExcused);
-    if (isServed && events.length > before) this.#tell('every node has answered the last reads');
+    if (isServed && events.length > before) this.#tell('every node has answered the final reads');
   }
 
   #client(options: ConstructorParameters<typeof Client>[2]): Client {

@@ -6,7 +6,7 @@ import { headlineText } from '../workloads/workload.ts';
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
 const REFUSED = 'refused: no such key, or the cas did not match; ';
-const LEGEND = 'failed: it did not happen; unknown: it may have happened';
+const LEGEND = 'failed: not applied; unknown: may have been applied';
 
 export type Reported = { readonly source: RunSource; readonly summary: Summary };
 
@@ -51,7 +51,7 @@ function operationLines({ operations }: Summary): string[] {
       : [latencyMs.p50, latencyMs.p95, latencyMs.p99, latencyMs.max].map(formatMs)),
   ];
   const table = formatTable([
-    ['  operation', 'begun', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'],
+    ['  operation', 'total', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'],
     ...Object.entries(operations.byType).map(([f, counts]) => row(f, counts)),
     row('all', operations.all),
   ]);

@@ -5,7 +5,7 @@ import { headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 
 const MAX_LETTERS = 160;
-/** With less time with service than this, a run shows too little to be called correct throughout. */
+/** With lower availability than this, a run shows too little to be called correct throughout. */
 const MIN_SERVICE = 0.25;
 
 /** The result of one run in one sentence. */
@@ -18,10 +18,10 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
     return { kind: 'bad', text };
   }
   if (valid === true && source.notExercised?.length)
-    return { kind: 'fair', text: `No wrong answer was found, but ${source.notExercised.join(', and ')}.` };
+    return { kind: 'fair', text: `No violation was found, but ${source.notExercised.join(', and ')}.` };
   if (last?.kind !== 'good') return { kind: 'fair', text: sentenceOf(last) };
   if (!summary.servedShare) {
-    return { kind: 'fair', text: 'No operation was served under load, so nothing is shown.' };
+    return { kind: 'fair', text: 'No operation was served under load, so the run is inconclusive.' };
   }
   const { faults } = source;
   const under =
@@ -34,10 +34,10 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
       ? ''
       : ` (a majority was up and connected ${wholePercent(majorityShare)} of the time)`;
   if (share !== null && share < MIN_SERVICE) {
-    const text = `No wrong answer was found, but clients were served only ${wholePercent(share)} of the time${under}${most}.`;
+    const text = `No violation was found, but availability was only ${wholePercent(share)}${under}${most}.`;
     return { kind: 'fair', text };
   }
-  const served = share === null ? '' : `; served clients ${wholePercent(share)} of the time${under}${most}`;
+  const served = share === null ? '' : `; availability was ${wholePercent(share)}${under}${most}`;
   return {
     kind: 'good',
     text: `${source.mode === null ? 'Correct throughout' : sentenceOf(last).slice(0, -1)}${served}.`,

@@ -39,7 +39,7 @@ export class Recording {
     const begun = history.filter(({ type }) => type === 'invoke');
     const loaded = begun.filter(({ f }) => !f.startsWith('final_'));
     const { total } = this.operations.all;
-    const part = `The verdict covers all ${formatNumber(total)} operations. Figures and pictures over time show the first ${formatNumber(begun.length)}.`;
+    const part = `The verdict covers all ${formatNumber(total)} operations. Statistics and graphs cover the first ${formatNumber(begun.length)}.`;
     return {
       ...run,
       ran: 'verify',

@@ -20,7 +20,7 @@ export type Summary = {
   /** The share of served operations, from 0 to 1; null when there were no operations. */
   readonly servedShare: number | null;
   readonly servedPerSecond: number;
-  /** Time with service: the share of windows with a served operation, among those with any operations. */
+  /** Availability: the fraction of windows with a served operation, among those with any operations. */
   readonly timeWithService: number | null;
   /** The longest period in which no operation was served. */
   readonly longestGap: { readonly fromMs: number; readonly lengthMs: number };
@@ -120,19 +120,19 @@ export function rowsOf(
   const rows: (Figure | null)[] = [
     ...verdict.figures,
     ['operations served', share(summary.servedShare)],
-    ['  a second', formatNumber(summary.servedPerSecond)],
-    ['time with service', share(summary.timeWithService)],
-    ['  longest gap', `${formatMs(longestGap.lengthMs)}, from ${formatMs(longestGap.fromMs)} on`],
-    ['latency, median', latency === null ? '-' : formatMs(latency.p50)],
+    ['  throughput', `${formatNumber(summary.servedPerSecond)} ops/s`],
+    ['availability', share(summary.timeWithService)],
+    ['  longest gap', `${formatMs(longestGap.lengthMs)}, starting at ${formatMs(longestGap.fromMs)}`],
+    ['median latency', latency === null ? '-' : formatMs(latency.p50)],
     ['  p99', latency === null ? '-' : formatMs(latency.p99)],
     ['messages between nodes', formatNumber(messages.total)],
-    ['  for each operation', messages.perOperation === null ? '-' : formatNumber(messages.perOperation)],
+    ['  per operation', messages.perOperation === null ? '-' : formatNumber(messages.perOperation)],
     ['  lost', formatNumber(messages.lost)],
     last === undefined ? null : ['leaders elected', formatNumber(leaderships.length)],
-    last === undefined ? null : ['  the last', `${last.node}, term ${last.term}`],
+    last === undefined ? null : ['  last leader', `${last.node}, term ${last.term}`],
     ['faults', formatNumber(faults.length)],
     faults.length === 0 ? null : ['  by kind', kinds.join(', ')],
-    faults.length === 0 || recoveryMs === null ? null : ['  every node answered after', formatMs(recoveryMs)],
+    faults.length === 0 || recoveryMs === null ? null : ['  recovery time', formatMs(recoveryMs)],
     settleMs === undefined ? null : ['settle time before the final reads', formatMs(settleMs)],
   ];
   return rows.filter((row) => row !== null);

@@ -1,6 +1,7 @@
 import { formatMs, formatNumber } from '../../util/format.ts';
 import { element, escaped, table } from '../../util/html/markup.ts';
 import { timeText } from '../../util/html/plot.ts';
+import { operations } from '../histories/index.ts';
 import type { RunData } from './data.ts';
 import { faultAppearance, faultWords } from './draw/frame.ts';
 import type { RunSource } from './source.ts';
@@ -34,10 +35,13 @@ ${table('the modes side by side', heads, rows, 'numbers modes')}</section>`;
 /** The main figures of a run, with the same names and values as in the terminal. */
 export function tiles({ source, summary }: ReportedRun): string {
   const { total, fail, info } = summary.operations.all;
+  // The verdict also counts the final reads, which follow the load.
+  const afterLoad = operations(source.history, false).length - total;
   const all = [
-    ['operations', formatNumber(total)],
+    ['operations under load', formatNumber(total)],
     ['  failed', formatNumber(fail)],
     ['  unknown', formatNumber(info)],
+    ...(afterLoad > 0 ? [['  after the load', `${formatNumber(afterLoad)} more`] as const] : []),
     // The figures of a workload with modes are in its verdict, and in the table that compares them.
     ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.verdict.figures.length),
   ] as const;
@@ -78,12 +82,12 @@ export function faultTable({ faults }: RunData): string {
     attributes: { 'data-from': fromMs, 'data-to': toMs },
     cells: [
       timeText(fromMs, 2001),
-      toMs === fromMs ? 'at once' : `${formatMs(toMs - fromMs)}${ended ? '' : ', to the end'}`,
+      toMs === fromMs ? 'instant' : `${formatMs(toMs - fromMs)}${ended ? '' : ', to the end'}`,
       element('i', faultAppearance(colour), ' ') + escaped(faultWords(name)),
       escaped(what),
     ],
   }));
   const more = faults.length - rows.length;
-  return `<section><h2>Faults</h2>${table('faults', ['at', 'for', 'fault', 'details'], rows, 'faults')}
+  return `<section><h2>Faults</h2>${table('faults', ['start', 'duration', 'fault', 'details'], rows, 'faults')}
 ${more === 0 ? '' : `<p class="note">And ${formatNumber(more)} more.</p>`}</section>`;
 }

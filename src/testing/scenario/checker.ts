@@ -65,7 +65,7 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
     };
   }
   const held = scenario.properties.filter(({ kind }) => kind !== 'sometimes').length;
-  const text = `the machines give every answer of the cluster, one event at a time${held === 0 ? '' : `; ${counted(held, 'property holds', 'properties hold')}`}`;
+  const text = `every response matches the machines, applied one event at a time${held === 0 ? '' : `; ${counted(held, 'property holds', 'properties hold')}`}`;
   const { counts, unseen, failure } = replay;
   const isEmpty = counts.events === 0;
   return {

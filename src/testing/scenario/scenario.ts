@@ -194,8 +194,8 @@ export class Scenario {
   #addType(role: string, machine: AnyStateMachine): string {
     if (typeof machine?.resolveState !== 'function') {
       throw new UsageError(
-        `the actor "${role}" is no machine`,
-        'give it a machine of XState, or { machine, id }',
+        `the actor "${role}" is not a machine`,
+        'pass an XState machine, or { machine, id }',
       );
     }
     const known = this.#machines.find((type) => type.machine === machine);
@@ -210,7 +210,7 @@ export class Scenario {
   #eventFor(role: string, event: { readonly type?: unknown } | null): AnyEventObject {
     if (typeof event?.type !== 'string' || event.type.startsWith('xstate.')) {
       const text = `"events" has ${JSON.stringify(event)} for "${role}"`;
-      throw new UsageError(text, 'it takes events of clients, such as { type: "PAY" }');
+      throw new UsageError(text, 'it takes client events, such as { type: "PAY" }');
     }
     this.#encode(event, `an event for ${role}`);
     return event as AnyEventObject;

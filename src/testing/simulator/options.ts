@@ -94,7 +94,7 @@ export const MAX_CLIENTS = 1000;
 
 /** The options that are numbers, by their names on the command line. The first five are Maelstrom's. */
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
-  'node-count': { field: 'nodes', min: 1, max: 25, whole: true, help: 'nodes at the beginning, 1 to 25' },
+  'node-count': { field: 'nodes', min: 1, max: 25, whole: true, help: 'initial number of nodes, 1 to 25' },
   'time-limit': { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
   rate: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
   concurrency: {
@@ -102,9 +102,9 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
     min: 1,
     max: MAX_CLIENTS,
     whole: true,
-    help: 'clients; 2n means two for each node',
+    help: 'number of clients; 2n means two per node',
   },
-  'key-count': { field: 'keys', min: 1, max: 1000, whole: true, help: 'keys that clients use' },
+  'key-count': { field: 'keys', min: 1, max: 1000, whole: true, help: 'number of keys' },
   'value-bytes': {
     field: 'valueBytes',
     min: 0,
@@ -112,10 +112,15 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
     whole: true,
     help: 'size of a written value; 0 for numbers (lin-kv, ryw-kv)',
   },
-  'min-delay-ms': { field: 'minDelayMs', min: 0, max: 10_000, help: 'shortest time that a message takes' },
-  'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'longest time that a message takes' },
-  'client-delay-ms': { field: 'clientDelayMs', min: 0, max: 50, help: 'extra time between client and node' },
-  'sync-ms': { field: 'syncMs', min: 0, max: 10_000, help: 'longest time that a disk sync takes' },
+  'min-delay-ms': { field: 'minDelayMs', min: 0, max: 10_000, help: 'minimum message delay' },
+  'max-delay-ms': { field: 'maxDelayMs', min: 0, max: 10_000, help: 'maximum message delay' },
+  'client-delay-ms': {
+    field: 'clientDelayMs',
+    min: 0,
+    max: 50,
+    help: 'additional delay between client and node',
+  },
+  'sync-ms': { field: 'syncMs', min: 0, max: 10_000, help: 'maximum duration of a disk sync' },
   'journal-bytes': {
     field: 'journalBytes',
     min: 0,

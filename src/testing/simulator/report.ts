@@ -11,7 +11,7 @@ export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
   const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
   const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
-  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} operations/s, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
+  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} ops/s, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
 }
 
 function hasKeys({ workload, actors }: SimulationOptions): boolean {
@@ -49,7 +49,7 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
     ],
     ...(stats.invariantChecks === 0
       ? []
-      : [['checks', `${formatNumber(stats.invariantChecks)} checks of invariants`] as const]),
+      : [['checks', `${formatNumber(stats.invariantChecks)} invariant checks`] as const]),
     [
       'recovery',
       recoveryMs === null
@@ -119,7 +119,7 @@ export function sourceOf(result: RunResult): RunSource {
     nodes: simulatedNodes(options),
     facts: [
       ['', counted(concurrency, 'client')],
-      ['', `${opsPerSecond} operations a second requested`],
+      ['', `${opsPerSecond} ops/s requested`],
       ...(hasKeys(options) ? [['', counted(keys, 'key')] as const] : []),
       ['messages take', `${minDelayMs} to ${maxDelayMs} ms`],
     ],

@@ -6,7 +6,7 @@ import type { Mix, Workload } from './workload.ts';
 const MAX_DELTA = 4;
 
 /** Maelstrom's `g-counter`. It leaves out the negative adds of `pn-counter`, so it has twice as many reads as adds. */
-export const gCounter = counter('g-counter', 'a counter that only grows', 0, { add: 1, read: 2 });
+export const gCounter = counter('g-counter', 'a grow-only counter', 0, { add: 1, read: 2 });
 /** Maelstrom's `pn-counter`. */
 export const pnCounter = counter('pn-counter', 'a counter that grows and shrinks', -5, { add: 1, read: 1 });
 

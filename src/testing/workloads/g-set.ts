@@ -9,7 +9,7 @@ import type { Workload } from './workload.ts';
 export const gSet: Workload = {
   ...setWorkload('add', 'element', 'value'),
   name: 'g-set',
-  help: 'a set that only grows; every element must reach every node',
+  help: 'a grow-only set; every element must reach every node',
 };
 
 /**
@@ -56,7 +56,7 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
           [`${noun}s of clients`, formatNumber(attempted)],
           ['  lost', formatNumber(lost.length)],
           ['  stale in some read', formatNumber(stale)],
-          ['stable latency, median', latency === null ? '-' : formatMs(latency.p50)],
+          ['median stable latency', latency === null ? '-' : formatMs(latency.p50)],
           ...(['p95', 'p99', 'max'] as const).flatMap((name) =>
             latency === null ? [] : [[`  ${name}`, formatMs(latency[name])] as const],
           ),

@@ -200,7 +200,7 @@ export function checkRegisters(
   const { verdict, reason, operations, keys } = result;
   const count = `${formatNumber(operations)} operations`;
   const headline: { readonly [verdict in typeof result.verdict]: Headline } = {
-    ok: { kind: 'good', mark: 'LINEARIZABLE', text: `${count}, with the last reads; ${reason}` },
+    ok: { kind: 'good', mark: 'LINEARIZABLE', text: `${count}, including the final reads; ${reason}` },
     illegal: { kind: 'bad', mark: 'NOT LINEARIZABLE', text: reason },
     unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason },
   };

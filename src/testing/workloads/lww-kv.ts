@@ -30,7 +30,7 @@ const vector: FieldRule = (value) =>
   isFields(value) &&
   Object.values(value).every((count) => Number.isSafeInteger(count) && (count as number) >= 1)
     ? undefined
-    : 'an object of actors, each with an integer from 1 on';
+    : 'an object of actors, each with a positive integer';
 const siblings: FieldRule = (value) =>
   Array.isArray(value) &&
   value.every((one) => isFields(one) && Object.keys(one).sort().join() === 'value,vc' && !vector(one.vc))

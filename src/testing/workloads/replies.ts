@@ -19,7 +19,7 @@ export type FieldRule = (value: unknown) => string | undefined;
 export const anything: FieldRule = () => undefined;
 /** A log index, or a count. */
 export const index: FieldRule = (value) =>
-  Number.isSafeInteger(value) && (value as number) >= 0 ? undefined : 'an integer from 0 on';
+  Number.isSafeInteger(value) && (value as number) >= 0 ? undefined : 'a non-negative integer';
 export const integer: FieldRule = (value) =>
   Number.isSafeInteger(value) ? undefined : 'an integer below 2^53';
 /** Maelstrom takes null for an empty list, which is how Go writes one. */

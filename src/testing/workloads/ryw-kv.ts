@@ -29,7 +29,7 @@ import {
 } from './workload.ts';
 
 const milliseconds: FieldRule = (value) =>
-  typeof value === 'number' && value >= 0 ? undefined : 'a number from 0 on';
+  typeof value === 'number' && value >= 0 ? undefined : 'a non-negative number';
 const nodeName: FieldRule = (value) =>
   typeof value === 'string' && value !== '' ? undefined : 'the name of a node';
 const REASONS: readonly unknown[] = ['follower_behind_redirected_to_leader', 'leader_preferred'];

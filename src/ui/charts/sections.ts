@@ -19,7 +19,7 @@ export type Section = {
 
 /** Explains how to read a drawing. */
 export const LEGEND =
-  'An arrow is labelled event [guard] / actions. When the event happens and the guard holds, the chart does the actions in order and changes its state. An arrow labelled always needs no event; [else] applies when no earlier guard held. Rows in a box are handled without leaving that state. Rows in a box with states inside apply to all of them, unless an inner state handles the event itself. Actions marked › emit effects; the others update the context.';
+  'An arrow is labelled event [guard] / actions. When the event happens and the guard holds, the chart runs the actions in order and changes its state. An arrow labelled always needs no event; [else] applies when no earlier guard held. Rows in a box are handled without leaving that state. Rows in a box with states inside apply to all of them, unless an inner state handles the event itself. Actions marked › emit effects; the others update the context.';
 
 /** The tables of a chart, without empty ones, and without empty columns. */
 export function sectionsOf(chart: ChartModel): Section[] {
@@ -74,8 +74,8 @@ function context({ declared }: ChartModel): Section {
 function transitions(all: readonly StateModel[]): Section {
   return {
     title: 'Transitions',
-    text: 'In each state the first row of an event whose guard holds is taken; without one, the state around it is asked.',
-    head: ['In', 'On', 'If', 'Goes to', 'Does, in this order', 'Because'],
+    text: "For each event, the first transition whose guard holds is taken. If there is none, the parent state's transitions are tried.",
+    head: ['In', 'On', 'If', 'Goes to', 'Actions, in order', 'Because'],
     rows: all.flatMap((state) =>
       state.transitions.map(({ event, label, guard, targets, actions, description }) => [
         placeOf(state),

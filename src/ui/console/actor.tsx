@@ -80,7 +80,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
           )}
         </div>
       ) : null}
-      <div class="columns">
+      <div class="columns actor-columns">
         <div>
           <Sheet
             title="Chart"
@@ -98,11 +98,11 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
               <Drawing svg={drawn.svg} actor={lit} zoom={zoom} height={540} scales={[0.65, 1.15]} />
             )}
           </Sheet>
+        </div>
+        <div class="side">
           {actor ? (
             <Steps {...{ type, id, files, steps, place, move, choose }} problem={value?.problem} />
           ) : null}
-        </div>
-        <div>
           <UndeliveredEvents path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
             <Sheet title="Context" name="context" tools={when}>
@@ -118,6 +118,8 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
             </Sheet>
           ) : null}
           {actor ? <Work path={pathOf(type, id)} actor={actor} /> : null}
+        </div>
+        <div>
           {actor === null || actor?.status === 'active' ? (
             <Send path={pathOf(type, id)} takes={actor?.takes ?? drawn?.model.events ?? []} steps={steps} />
           ) : null}
@@ -144,7 +146,7 @@ function Heading({ type, id, actor }: HeadingProps) {
     </button>
   );
   const remove = () => {
-    if (confirm(`Delete ${type} ${id} with its history? This cannot be undone.`))
+    if (confirm(`Delete ${type} ${id} and its history? This cannot be undone.`))
       void action.run(() => change('DELETE', pathOf(type, id)));
   };
   return (

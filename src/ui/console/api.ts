@@ -58,7 +58,7 @@ export function open(path: string, { headers, ...options }: Options = {}): Promi
 export async function request<T>(path: string, options: Options = {}): Promise<T> {
   const response = await open(path, options).catch(() => {
     const outcome = options.method === undefined ? '' : '; the change may have been applied';
-    throw new Refused(0, `the node does not answer${outcome}`);
+    throw new Refused(0, `the node is not responding${outcome}`);
   });
   setClock(response.headers.get('date'));
   if (path === 'charts')
@@ -67,7 +67,7 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
   if (response.ok && body !== null) return body;
   throw new Refused(
     response.status,
-    String(body?.text ?? `the node answers with status ${response.status}`),
+    String(body?.text ?? `the node responded with status ${response.status}`),
     body ?? {},
   );
 }

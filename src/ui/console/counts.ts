@@ -4,7 +4,7 @@ import type { Group } from './answers.ts';
 /** The actors of a state, with those of the states inside it. */
 export type Count = {
   total: number;
-  failed: number;
+  suspended: number;
   /** The active actors that retry an invocation. */
   retrying: number;
   paused: number;
@@ -15,7 +15,7 @@ export type Count = {
 
 export const NO_ACTORS: Readonly<Count> = {
   total: 0,
-  failed: 0,
+  suspended: 0,
   retrying: 0,
   paused: 0,
   done: 0,
@@ -31,7 +31,7 @@ export function countsOf(groups: readonly Group[]): ReadonlyMap<string, Count> {
       counts.set(id.slice(1), sum);
       sum.total += count;
       if (retrying) sum.retrying += count;
-      if (status === 'error') sum.failed += count;
+      if (status === 'error') sum.suspended += count;
       else if (status === 'paused') sum.paused += count;
       else if (status !== 'active') sum.done += count;
       else if (since !== null) sum.oldestMs = Math.min(sum.oldestMs ?? since, since);

@@ -78,7 +78,7 @@ export function Send({ path, takes, steps }: SendProps) {
         submit={(event) => change('POST', path, event)}
       >
         <div class="row">
-          {takes.length === 0 ? <i>Its state takes no events.</i> : null}
+          {takes.length === 0 ? <i>The current state does not accept any events.</i> : null}
           {takes.map((type) => (
             <button key={type} type="button" class="tag" onClick={() => setText(example(type))}>
               {type}
@@ -132,7 +132,8 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
       {base === null ? null : (
         <JsonForm label="state" verb="Replace" text={text} setText={setText} submit={submit}>
           <i>
-            No action runs. An edited context keeps its marked dates and maps, but loses refs and classes.
+            No actions run. An edited context keeps its tagged dates and maps, but loses refs and class
+            instances.
           </i>
         </JsonForm>
       )}

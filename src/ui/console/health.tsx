@@ -37,7 +37,7 @@ export function ConflictHealth({
   mode,
   self,
 }: ConflictNodes & { readonly self: string }) {
-  const warnings = unreachable.map((node) => `${self} cannot reach ${node}; both go on accepting writes`);
+  const warnings = unreachable.map((node) => `${self} cannot reach ${node}; both keep accepting writes`);
   return (
     <Overview summary={`${counted(nodes.length, 'node')} in mode ${mode}`} warnings={warnings}>
       {nodes.map((node) => (

@@ -86,7 +86,7 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
     if (status === 'error')
       return [
         '',
-        '  // This step has failed on the node. The test passes when the machine is fixed.',
+        '  // This step failed on the node. The test passes when the machine is fixed.',
         `  ${step};`,
       ];
     return ['', `  expect(${step})`, `    .toEqual(${literal({ value, context })});`];

@@ -117,7 +117,7 @@ function Editor({ name, register }: KeyProps) {
   const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
   const write = async (value: unknown) => {
     if (isConflict && draft === null)
-      throw new Error('This is the list of all siblings. Edit it into the one value that replaces them.');
+      throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
     try {
       await changeKey('PUT', name, seen, value);
     } catch (error) {

@@ -48,12 +48,12 @@ export function KeysScreen({ health: { node, mode } }: { readonly health: Health
       <div class="row heading">
         <h1>Keys</h1>
         <span class="quiet">
-          {mode === undefined ? 'of the Raft store' : `in mode ${mode}, as ${node} has them`}
+          {mode === undefined ? 'of the Raft store' : `in mode ${mode}, as seen by ${node}`}
         </span>
       </div>
       <Sheet title="By name" tools={search} name="keys">
         <Problem text={error?.status === 0 ? undefined : error?.message} />
-        {page?.items.length === 0 ? <p class="empty">No key matches.</p> : null}
+        {page?.items.length === 0 ? <p class="empty">No matching keys.</p> : null}
         <table>
           <tbody>
             {page?.items.map((item) => (

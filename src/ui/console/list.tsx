@@ -70,7 +70,7 @@ export function List({ chart, filter }: ListProps) {
       {page?.items.length ? (
         <Rows chart={chart} filter={filter} items={page.items} />
       ) : (
-        <p class="empty">{page !== undefined ? 'No actor matches.' : error ? '' : 'Loading …'}</p>
+        <p class="empty">{page !== undefined ? 'No matching actors.' : error ? '' : 'Loading …'}</p>
       )}
       <Pages afters={afters} next={page?.next} setAfters={setAfters} />
       <div ref={end} />
@@ -111,7 +111,7 @@ function Rows({
             <th>state</th>
             <th>status</th>
             {hasVersions ? <th>version</th> : null}
-            <th class="number">for</th>
+            <th class="number">time in state</th>
           </tr>
         </thead>
         <tbody>

@@ -73,7 +73,7 @@ function Console() {
       <main class="app">
         {codeProblem.value === null ? null : (
           <div class="problem" role="alert">
-            <b>The saved code cannot be loaded. The previous code runs on.</b>
+            <b>The saved code suspended to load. The previous code is still running.</b>
             <pre>{codeProblem.value}</pre>
           </div>
         )}
@@ -83,7 +83,7 @@ function Console() {
           />
         ) : (
           <Problem
-            text={error && `Offline: ${error.message}. The page shows what it knew last, and keeps trying.`}
+            text={error && `Offline: ${error.message}. Showing the last known data while reconnecting.`}
           />
         )}
         {charts ? <Screen place={place} charts={charts} health={health} /> : null}
@@ -148,13 +148,13 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
           <span class="count">n</span> actors in a state
         </span>
         <span>
-          <span class="count failed">✕</span> failed
+          <span class="count failed">✕</span> suspended
         </span>
         <span>
-          <span class="count retrying">↻</span> retry a failed invocation
+          <span class="count retrying">↻</span> retrying a failed invocation
         </span>
         <label>
-          <span class="count late">◷</span> the longest wait, if it exceeds{' '}
+          <span class="count late">◷</span> longest time in a state, if over{' '}
           <select
             value={longMs}
             onChange={({ currentTarget: { value } }) => {
@@ -176,20 +176,20 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
 
 /** All types in one sentence, so that no failure is hidden below the first screen. */
 function Headline({ sums, types }: { readonly sums: readonly Sum[]; readonly types: number }) {
-  const add = (name: 'total' | 'failed' | 'retrying') => sums.reduce((all, sum) => all + sum[name], 0);
+  const add = (name: 'total' | 'suspended' | 'retrying') => sums.reduce((all, sum) => all + sum[name], 0);
   const troubles = [
-    add('failed') === 0 ? [] : `${counted(add('failed'), 'has', 'have')} failed`,
+    add('suspended') === 0 ? [] : `${counted(add('suspended'), 'is', 'are')} suspended`,
     add('retrying') === 0 ? [] : `${counted(add('retrying'), 'is', 'are')} retrying`,
   ].flat();
-  const verdict = add('total') === 0 ? '' : `; ${troubles.join(', ') || 'none has failed or is retrying'}`;
+  const verdict = add('total') === 0 ? '' : `; ${troubles.join(', ') || 'none suspended or retrying'}`;
   return (
     <div class="row heading">
       <h1>{sums.length < types ? 'Counting …' : `${counted(add('total'), 'actor')}${verdict}.`}</h1>
-      {sums.map(({ type, failed, retrying }) => (
+      {sums.map(({ type, suspended, retrying }) => (
         <Fragment key={type}>
-          {failed === 0 ? null : (
+          {suspended === 0 ? null : (
             <a class="count failed" href={listLink(type, { status: 'error' })}>
-              {type} ✕ {formatNumber(failed)}
+              {type} ✕ {formatNumber(suspended)}
             </a>
           )}
           {retrying === 0 ? null : (
@@ -214,8 +214,9 @@ function SignIn({ problem }: { readonly problem: string | undefined }) {
     >
       <h1>This node needs a token</h1>
       <p class="quiet">
-        A read token shows the data, a write token also changes them. Only this tab keeps it. With
-        <code> actorum dev</code>, open the address that it has printed.
+        A read token lets you view data, and a write token also lets you change it. The token is stored only
+        in this tab. With
+        <code> actorum dev</code>, open the URL that it printed.
       </p>
       <input
         name="token"

@@ -65,7 +65,7 @@ const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 
 
 /** The console's words for the statuses. Many machines have a state "active", so the status has another word. */
 export const STATUS_TEXTS: ReadonlyMap<string, string> = new Map(
-  Object.entries({ active: 'running', error: 'failed', paused: 'paused', done: 'done' }),
+  Object.entries({ active: 'running', error: 'suspended', paused: 'paused', done: 'done' }),
 );
 
 export function Status({ status, isRetrying }: { readonly status: string; readonly isRetrying: boolean }) {

@@ -68,10 +68,10 @@ export function Steps(props: StepsProps) {
   }, [isLatest ? null : steps[place]?.index]);
   const tools = (
     <>
-      <button type="button" title="the step before (←)" disabled={place <= 0} onClick={() => move(-1)}>
+      <button type="button" title="previous step (←)" disabled={place <= 0} onClick={() => move(-1)}>
         ← Earlier
       </button>
-      <button type="button" title="the step after (→)" disabled={isLatest} onClick={() => move(1)}>
+      <button type="button" title="next step (→)" disabled={isLatest} onClick={() => move(1)}>
         Later →
       </button>
       <button
@@ -87,7 +87,7 @@ export function Steps(props: StepsProps) {
     <Sheet title="History" name="history" tools={tools}>
       <Problem text={action.problem ?? problem} />
       {steps.length === 0 && problem === undefined ? (
-        <p class="empty">It has none: see meta.history of its machine.</p>
+        <p class="empty">No history is stored. See meta.history in the machine.</p>
       ) : null}
       <ol ref={list}>
         {steps
@@ -114,7 +114,7 @@ export function Steps(props: StepsProps) {
 }
 
 function outcomeText({ status, ignored, value }: Step): string {
-  if (status === 'error') return 'failed';
+  if (status === 'error') return 'suspended';
   return ignored ? 'ignored' : statesText(value).replace(/^./, '→ $&');
 }
 

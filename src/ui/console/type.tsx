@@ -50,8 +50,10 @@ export function Type(props: TypeProps) {
         </h2>
         {version === null ? null : <span class="quiet">version {version}</span>}
         <span class="total">{value === undefined ? '' : counted(all.total, 'actor')}</span>
-        {all.failed + all.retrying + all.paused + all.done === 0 ? null : <span class="quiet">of which</span>}
-        {tag(all.failed, 'failed', 'error', 'lost')}
+        {all.suspended + all.retrying + all.paused + all.done === 0 ? null : (
+          <span class="quiet">of which</span>
+        )}
+        {tag(all.suspended, 'suspended', 'error', 'lost')}
         {all.retrying === 0 ? null : (
           <a class="tag retrying" href={listLink(type, RETRYING)}>
             {formatNumber(all.retrying)} retrying
@@ -133,9 +135,9 @@ function CountedChart(props: Counted & { readonly drawn: Drawn; readonly zoom: n
   useLayoutEffect(() => {
     for (const group of element.current?.querySelectorAll('[data-state]') ?? []) {
       const path = stateAt(group)?.path;
-      const { total, failed } = (path !== undefined && counts.get(path)) || NO_ACTORS;
+      const { total, suspended } = (path !== undefined && counts.get(path)) || NO_ACTORS;
       group.classList.toggle('filled', total > 0);
-      group.classList.toggle('failing', failed > 0);
+      group.classList.toggle('failing', suspended > 0);
       group.classList.toggle('chosen', path !== undefined && path === filter?.state);
     }
   });
@@ -181,14 +183,14 @@ function edgesOf(svg: string): ReadonlyMap<string, { readonly [property: string]
   );
 }
 
-/** Links to the actors of a state that have failed, that retry, or that have waited long. */
+/** Links to the actors of a state that are suspended, that retry, or that have waited long. */
 function Marks({
   chart: { type },
   longMs,
   path,
   count,
 }: TypeProps & { readonly path: string; readonly count: Count }) {
-  const { failed, retrying, oldestMs } = count;
+  const { suspended, retrying, oldestMs } = count;
   return (
     <>
       {oldestMs === null || nowMs() - oldestMs < longMs ? null : (
@@ -204,18 +206,18 @@ function Marks({
         <a
           class="count retrying"
           href={listLink(type, { state: path, ...RETRYING })}
-          title={`${counted(retrying, 'actor retries', 'actors retry')} a failed invocation here`}
+          title={`${counted(retrying, 'actor is retrying', 'actors are retrying')} a failed invocation here`}
         >
           ↻ {formatNumber(retrying)}
         </a>
       )}
-      {failed === 0 ? null : (
+      {suspended === 0 ? null : (
         <a
           class="count failed"
           href={listLink(type, { state: path, status: 'error' })}
-          title={`${counted(failed, 'actor has', 'actors have')} failed here`}
+          title={`${counted(suspended, 'actor is', 'actors are')} suspended here`}
         >
-          ✕ {formatNumber(failed)}
+          ✕ {formatNumber(suspended)}
         </a>
       )}
     </>

@@ -26,7 +26,7 @@ export function UndeliveredEvents({
   if (count === 0) return null;
   const shown = undelivered.slice(0, MAX_LETTERS);
   const discard = () => {
-    if (confirm(`Discard ${counted(count, 'undelivered event')}? This cannot be undone.`))
+    if (confirm(`Discard ${counted(count, 'dead letter')}? This cannot be undone.`))
       void action.run(() => change('POST', `${path}/discard`, {}));
   };
   const tools = (
@@ -39,11 +39,11 @@ export function UndeliveredEvents({
   );
   return (
     <div class="sheet work">
-      <Sheet title="Undelivered" name="undelivered" tools={tools}>
+      <Sheet title="Dead letters" name="undelivered" tools={tools}>
         <Problem text={action.problem} />
         <ul>
           <li class="wrong">
-            The code or the state did not take these events. A retry or a deploy offers them again.
+            The machine or its current state did not accept these events. A retry or a deploy redelivers them.
           </li>
           {shown.map(({ from, event: { type, ...fields } }, place) => (
             <li key={place}>
@@ -76,7 +76,7 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
               <span class="grow">
                 <b>{eventText(event ?? 'an event')}</b> {child === undefined ? null : <i>of {child} </i>}
                 <i title={timeText(due)}>
-                  {due > nowMs() ? `in ${spanText(due - nowMs())}` : `due for ${ageText(due)}`}
+                  {due > nowMs() ? `in ${spanText(due - nowMs())}` : `overdue by ${ageText(due)}`}
                 </i>
               </span>
               <button
@@ -98,11 +98,11 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
               <li key={key} title={`id ${id}, idempotency key ${key}`}>
                 <b>{src.startsWith('xstate.') ? id : src}</b>{' '}
                 <i>
-                  {kind}, open for {ageText(since)}, {counted(attempts, 'attempt')}
+                  {kind}, pending for {ageText(since)}, {counted(attempts, 'attempt')}
                   {retryAt !== null && waiting
-                    ? `, the next in ${spanText(retryAt - nowMs())}`
+                    ? `, next attempt in ${spanText(retryAt - nowMs())}`
                     : waiting
-                      ? ', waits for a slot'
+                      ? ', waiting for a slot'
                       : ''}
                 </i>
                 {error === null ? null : <p class="wrong">{error}</p>}

@@ -90,7 +90,7 @@ function refusalOf({ method, headers }: IncomingMessage, port: number): [number,
   }
   const { origin } = headers;
   if (origin !== undefined && !names.includes(origin.replace(/^http:\/\//, ''))) {
-    return [403, 'requests from pages of other sites are refused'];
+    return [403, 'cross-origin requests are refused'];
   }
   if (method !== 'GET') return [405, 'only GET'];
   return null;

@@ -117,7 +117,7 @@ export class StatelySender {
     socket.on('error', ({ message, code }: NodeJS.ErrnoException) => {
       if (this.#hasWarned) return;
       this.#hasWarned = true;
-      this.#warn(`--inspect-url ${this.#url} cannot be reached (${message || code}); the run goes on`);
+      this.#warn(`--inspect-url ${this.#url} cannot be reached (${message || code}); the run continues`);
     });
     socket.on('close', () => {
       this.#socket = null;

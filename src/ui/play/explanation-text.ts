@@ -5,7 +5,7 @@ import { timeText } from './labels.ts';
 
 /** The words of an explanation, for the page and for `actorum sim --explain`. */
 
-export const CURVE_TEXT = `From each moment, the run goes on ${FUTURES} times with other random choices. The curve shows how many of these futures still fail.`;
+export const CURVE_TEXT = `From each moment, the run is continued ${FUTURES} times with different random choices. The curve shows how many of these futures still fail.`;
 
 /** What the curve shows; empty until it is complete. */
 export function findingsOf({

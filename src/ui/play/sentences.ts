@@ -7,8 +7,8 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
   raft: {
     'term.seen': 'learns that term {term} has begun, and becomes a follower in it.',
     'message.stale': '~rejects a message of an earlier term.',
-    'append.request matchesLog': '~takes the entries of its leader {from}, because their logs match.',
-    'append.request': 'cannot take the entries of {from} yet, because its log differs before them.',
+    'append.request matchesLog': '~accepts the entries of its leader {from}, because their logs match.',
+    'append.request': 'cannot accept the entries of {from} yet, because its log differs before them.',
     'snapshot.request holdsSnapshot':
       'does not need the snapshot of {from}, because it has all those entries.',
     'snapshot.request completesSnapshot':
@@ -20,7 +20,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'prevote.request isUpToDate': 'would vote for {from}, because it hears no leader either.',
     'prevote.request': 'would not vote for {from}, whose log may lack committed entries.',
     'checkpoint.requested': '~takes its next checkpoint early, to free space on its disk.',
-    'checkpoint.durable isAwaited': '~shortens its log, because a checkpoint is on its disk.',
+    'checkpoint.durable isAwaited': '~truncates its log, because a checkpoint is on its disk.',
     'checkpoint.durable': '~ignores a checkpoint that a snapshot has replaced.',
     'turn.ended': '~has nothing more to send, because it does not lead.',
     'log.durable': '~does not count copies of entries, because it does not lead.',
@@ -62,7 +62,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
   'raft.leader': {
     'always majorityHoldsEntryOfThisTerm': 'commits {entry}, because a majority has it on disk.',
     'always majorityConfirmedRound': 'answers a read, because it concludes that it still leads.',
-    'requests.proposed isForThisTerm': 'takes a request of a client, because it leads.',
+    'requests.proposed isForThisTerm': 'accepts a client request, because it is the leader.',
     'append.response isFromPeer': '~notes how much of the log {from} has.',
     'snapshot.response isFromPeer': '~notes how much of the snapshot {from} has.',
     'log.durable isForThisTerm': '~counts its own copy of the entries, which is now on disk.',
@@ -74,33 +74,33 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'quorum.timeout': 'steps down, because no majority answers it any more.',
     'term.seen isDisruptive': 'ignores a candidate, because it still leads.',
     'prevote.request': 'would not vote for {from}, because it still leads.',
-    'change.requested isNewRequest': 'refuses a change of members that is not safe now.',
+    'change.requested isNewRequest': 'refuses a membership change that is not safe now.',
     'transfer.requested isTransferToSelf':
       'confirms that it still leads, because a request names it as the leader.',
     'transfer.requested isNewRequest': 'answers a request to hand over, without starting a transfer.',
   },
   'raft.leader.establishing': {
-    'always isEstablishedInChange': 'completes a change of members that an earlier leader has begun.',
+    'always isEstablishedInChange': 'completes a membership change that an earlier leader has begun.',
     'always isEstablished': 'may serve reads now, because an entry of its own term is committed.',
   },
   'raft.leader.serving': {
     'turn.ended': '~sends its followers what they lack, and asks them to confirm reads.',
     'quorum.timeout hasStalledDisk': 'hands over, because its disk is much slower than the others.',
     'transfer.requested isTransferable': 'hands over, because an operator asks for it.',
-    'change.requested mayChange': 'begins a change of members, because no other one is under way.',
+    'change.requested mayChange': 'begins a membership change, because no other one is in progress.',
     'change.requested changesNothing': 'confirms the members, because the request changes nothing.',
   },
   'raft.leader.changing': {
     'turn.ended mayLeaveJoint': 'lets the new voters decide alone, because both majorities know the change.',
     'turn.ended isRemoved': 'resigns, because the cluster has removed it.',
     'turn.ended': '~sends old and new members what they lack.',
-    'always isChangeComplete': 'ends the change of members, because it is committed.',
+    'always isChangeComplete': 'completes the membership change, because it is committed.',
   },
   'raft.leader.resigning': { always: 'steps down, because it is no longer a member.' },
   'raft.leader.transferring': {
-    'requests.proposed': 'takes no request, because it is handing over.',
+    'requests.proposed': 'refuses requests, because it is handing over.',
     'turn.ended successorHasWholeLog':
       '~tells its successor to start an election, because it has the whole log.',
-    'transfer.timeout': 'goes on leading, because its successor took too long.',
+    'transfer.timeout': 'remains the leader, because its successor took too long.',
   },
 };

@@ -510,6 +510,6 @@ it.skipIf(onPostgres())('takes the hook from a module of --actors', async () => 
     'each export',
   );
   await expect(loadMachines([file('c.mjs', 'export const authorize = true;')])).rejects.toThrow(
-    'is no function',
+    'is not a function',
   );
 });

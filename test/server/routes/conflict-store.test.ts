@@ -399,13 +399,13 @@ describe('maintenance', () => {
 
 describe('another kind of cluster', () => {
   it.each([
-    ['--workload lww-kv --actors order.ts', '--actors and --workload lww-kv exclude each other'],
+    ['--workload lww-kv --actors order.ts', '--actors and --workload lww-kv are mutually exclusive'],
     [
       '--workload lww-kv --store postgres://localhost/shop',
-      '--store and --workload lww-kv exclude each other',
+      '--store and --workload lww-kv are mutually exclusive',
     ],
-    ['--workload lww-kv --join http://127.0.0.1:7070', '--join and --workload lww-kv exclude each other'],
-    ['--workload lww-kv --heartbeat-ms 5', '--heartbeat-ms and --workload lww-kv exclude each other'],
+    ['--workload lww-kv --join http://127.0.0.1:7070', '--join and --workload lww-kv are mutually exclusive'],
+    ['--workload lww-kv --heartbeat-ms 5', '--heartbeat-ms and --workload lww-kv are mutually exclusive'],
     ['--mode vv', '--mode is for the conflict store'],
     ['--clock-offset-ms -500', '--clock-offset-ms is for the conflict store'],
   ])('has other options: %s', (args, text) => {

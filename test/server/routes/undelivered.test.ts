@@ -88,7 +88,7 @@ it('an operator sees and discards them, and the history has the events that the 
       { status: 404, body: { undeliveredCount: 1 } },
     ]);
   expect((await actors('show', 'account', 'a')).stdout).toMatch(
-    /undelivered +REFUND from account\/buyer.*CLOSE .*from account\/buyer \(ignored\)/s,
+    /dead letters +REFUND from account\/buyer.*CLOSE .*from account\/buyer \(ignored\)/s,
   );
   await actors('discard', 'account', 'a');
   expect([(await read('a')).body.undelivered, (await read('a/b')).body.undeliveredCount]).toEqual([

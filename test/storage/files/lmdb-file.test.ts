@@ -66,8 +66,8 @@ describe('the check of a database file', () => {
     for (let end = 100; end < whole.length - 4096; end += 3 * 4096) {
       const told = fault(whole.subarray(0, end));
       if (told !== null) seen.told += 1;
-      if (told?.includes('cut short'))
-        expect(told).toMatch(/ is cut short: it has \d+ pages, and refers to page \d+$/);
+      if (told?.includes('truncated'))
+        expect(told).toMatch(/ is truncated: it has \d+ pages, and refers to page \d+$/);
     }
     expect(seen.told).toBeGreaterThan(10);
   });
@@ -75,7 +75,7 @@ describe('the check of a database file', () => {
   it('without its leaves still accepts a valid file, and reports one that lacks a half', async () => {
     const whole = await fill();
     expect(fault(whole, 0)).toBe(null);
-    expect(fault(whole.subarray(0, whole.length / 2), 0)).toContain('cut short');
+    expect(fault(whole.subarray(0, whole.length / 2), 0)).toContain('truncated');
   });
 
   it('reports a page with wrong content, if that page is in use', async () => {

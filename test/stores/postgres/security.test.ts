@@ -43,13 +43,13 @@ it.each([
   ['ssl_min_protocol_version=1.3', /ssl_min_protocol_version is "1.3"; it takes/],
   ['sslcrl=crl.pem&sslmode=require', /sslcrl needs .*verify-full/],
   ['sslcrl=/dev/null&sslmode=verify-full', /sslcrl is "\/dev\/null", which has no/],
-  ['sslcrldir=crls', /cannot follow sslcrldir; .*sslcrl=FILE/],
-  ['requirepeer=postgres', /cannot follow requirepeer; remove/],
-  ['requiressl=1', /cannot follow requiressl; .*sslmode=require/],
-  ['service=shop', /cannot follow service; /],
-  ['sslMode=require', /cannot follow sslMode; remove/],
-  ['sslaccept=strict', /cannot follow sslaccept; .*sslmode=verify-full/],
-  ['oauth_client_secret=s3cret', /cannot follow oauth_client_secret; remove/],
+  ['sslcrldir=crls', /does not support sslcrldir; .*sslcrl=FILE/],
+  ['requirepeer=postgres', /does not support requirepeer; remove/],
+  ['requiressl=1', /does not support requiressl; .*sslmode=require/],
+  ['service=shop', /does not support service; /],
+  ['sslMode=require', /does not support sslMode; remove/],
+  ['sslaccept=strict', /does not support sslaccept; .*sslmode=verify-full/],
+  ['oauth_client_secret=s3cret', /does not support oauth_client_secret; remove/],
   ['gssencmode=disable&sslsni=1&sslcompression=0&sslcrl=&application_name=a', /ECONNREFUSED/],
 ])('answers the parameter %s', async (query, text) => {
   const outcome = await outcomeOf(`${NOWHERE}?${query}`);
@@ -60,7 +60,7 @@ it.each([
 it('shows no part of a password that has a bare question mark', async () => {
   for (const password of ['4711?a=s3cret', '4711/s3cret?a=b', '4711?a=b&s3cret=c', 'a@s3cret?b=c'])
     expect(await outcomeOf(`postgres://me:${password}@127.0.0.1:1/shop`)).toMatch(
-      /^store: it is no URL; \D*$/,
+      /^store: it is not a URL; \D*$/,
     );
   for (const query of ['user=me@example.org', 'passfile=/home/me@example.org/.pgpass'])
     expect(await outcomeOf(`postgres://127.0.0.1:1/shop?${query}`)).toContain('ECONNREFUSED');

@@ -86,7 +86,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       startDatabase();
       expect(await serving.ready()).toBe(null);
       expect(await statuses()).toEqual([200, 200, 200, 200]);
-      expect(warnings.join()).toMatch(/^(?!.*s3cret).*waits for it.*check the host and the port/);
+      expect(warnings.join()).toMatch(/^(?!.*s3cret).*will keep retrying.*check the host and the port/);
     });
 
     it('fails if the database then turns out to be unusable', async () => {

@@ -25,15 +25,15 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     const as = (password: string) => server.urlOf(`${storeSchema}:${password}`);
     for (const [options, text] of [
       [{ store: as('s3cret') }, /password authentication failed.*check the user and the password/],
-      [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is no URL/],
-      [{ store: 'postgres://me:1/s3cret@host/shop' }, /store: it is no URL/],
+      [{ store: 'postgres://me:s3cret@host:port/shop' }, /store: it is not a URL/],
+      [{ store: 'postgres://me:1/s3cret@host/shop' }, /store: it is not a URL/],
       [{ store: `${store}?sslmode=require` }, /does not support SSL.*sslmode=prefer/],
       [{ store: `${store}?sslmode=requre` }, /sslmode is "requre"; it takes disable, allow/],
       [{ store: `${as('s3cret')}?sslmode=prefer` }, /password authentication failed/],
       [{ store: `${as('s3cret')}?sslmode=allow` }, /password authentication failed/],
-      [{ store: as('') }, /wants a password.*PGPASSWORD/],
-      [{ store: 'postgres://me:s3cret@one:1,two:2/shop' }, /names several hosts; name one/],
-      [{ store: 'postgres://me:s3cret@one,two/shop' }, /names several hosts; name one/],
+      [{ store: as('') }, /requires a password.*PGPASSWORD/],
+      [{ store: 'postgres://me:s3cret@one:1,two:2/shop' }, /names several hosts; use a single host/],
+      [{ store: 'postgres://me:s3cret@one,two/shop' }, /names several hosts; use a single host/],
       [{ store: server.urlOf('app', 'a%2Fb%26c') }, /"a\/b&c" does not exist/],
       [{ store: `${store}?dbname=other` }, /"other" does not exist/],
       [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
@@ -69,7 +69,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await server.authenticate(`host all ${storeSchema} 127.0.0.1/32 scram-sha-256`);
     const connects = vi.spyOn(pg.Client.prototype, 'connect');
     onTestFinished(() => connects.mockRestore());
-    await expect(worker({ store: server.urlOf(storeSchema) })).rejects.toThrow('wants a password');
+    await expect(worker({ store: server.urlOf(storeSchema) })).rejects.toThrow('requires a password');
     const clients = connects.mock.contexts as pg.Client[];
     expect(clients.map(({ connection }) => connection.stream.destroyed)).toEqual([true]);
   });

@@ -56,7 +56,7 @@ describe('contradictions', () => {
       'n4 said that key 0 does not exist after n2 had written it',
     ]);
     expect(titleOf(...written, ...whole(1, 'cas', 0, { value: [5, 6], ...at('n4') }, other))).toEqual([
-      'n4 found another value than 5 at key 0, but no client had written one',
+      'n4 found a value other than 5 at key 0, but no client had written one',
     ]);
     const replaced = whole(0, 'write', 0, { value: 4, ...at('n1') });
     expect(

@@ -180,5 +180,5 @@ describe('the verdict is "unknown" when', () => {
 });
 
 it('two writes of the same value are refused, because reads cannot distinguish them', () => {
-  expect(() => vv(new Story().wrote(1).wrote(1))).toThrow('as of another write');
+  expect(() => vv(new Story().wrote(1).wrote(1))).toThrow('the same as in another write');
 });

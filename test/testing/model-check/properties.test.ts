@@ -31,7 +31,7 @@ function claiming(kind: typeof eventually, actors: { bob: AnyStateMachine; loop?
 it('"eventually" finds a run that goes round for ever', () => {
   const model = claiming(eventually, { loop: looping(), bob: receiver });
   expect(formatTrace(...inParts(model, check(model)))).toMatch(
-    /and then, for ever:\n +\d +loop +after 1 s +asking\n +\d +loop +after 1 s +waiting$/,
+    /and then, forever:\n +\d +loop +after 1 s +asking\n +\d +loop +after 1 s +waiting$/,
   );
 });
 

@@ -103,7 +103,7 @@ describe.concurrent('faults', () => {
     expect(text).toMatch(/^VALID: .*; NOT EXERCISED: no partition began under load\.$/m);
     expect(results.notExercised).toEqual(['no partition began under load']);
     expect(files.get('report.html')).toContain(
-      '<h1>No wrong answer was found, but no partition began under load.',
+      '<h1>No violation was found, but no partition began under load.',
     );
   });
 
@@ -143,7 +143,7 @@ describe.concurrent('faults', () => {
     expect(code, text).toBe(1);
     expect(results.anomalies[0]?.type).toBe('lost-message');
     expect(text).toMatch(/settle time before the final reads +1\.0 s/);
-    expect(text).not.toContain('every node answered after');
+    expect(text).not.toContain('recovery time');
     expect(files.get('report.html')).toMatch(/Messages around the anomaly.*pass \(lost: partition\)/s);
   });
 });

@@ -36,7 +36,7 @@ describe.concurrent('a node that does not start', () => {
 
   test('because its lines end as on Windows', async () => {
     const text = await toldOf(program('windows', '#!/bin/sh\r\ntrue\r\n'));
-    expect(text).toContain('ends as on Windows');
+    expect(text).toContain('has a Windows line ending');
   });
 
   test('because a shell runs it', async () => {

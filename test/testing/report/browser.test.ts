@@ -75,7 +75,7 @@ describe.skipIf(executable === null)(
       const { errors } = watch(tab);
       await tab.goto(address, { waitUntil: 'load' });
       const all = await shown(tab);
-      expect(all).toMatch(/^all of it: /);
+      expect(all).toMatch(/^whole run: /);
       await tab.locator('[data-panel="throughput"]').focus();
       await tab.keyboard.press('+');
       const closer = await shown(tab);

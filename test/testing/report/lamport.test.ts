@@ -76,7 +76,7 @@ it('draws an arrival before the message that it causes at the same time', () => 
     'n1 → n2 a',
     'n1 → n3 b (lost: loss)',
     'n2 receives a from n1',
-    'n2 → n1 c (still on its way)',
+    'n2 → n1 c (still in flight)',
   ]);
 });
 

@@ -164,14 +164,12 @@ describe('the headline of a report', () => {
   const served = () => new Script().op(0, { f: 'write', value: 1 }, [10, 20]);
 
   it('has the share of time in which clients were served, and the number of faults', () => {
-    expect(sentence(served())).toBe('good: Correct throughout; served clients 100 % of the time.');
+    expect(sentence(served())).toBe('good: Correct throughout; availability was 100 %.');
     const half = served().op(0, { f: 'read' }, [310, 320], { type: 'fail' });
     const about = { load: { fromMs: 0, toMs: 400 }, faults: [band('kill', 100, 400, ['n1', 'n2'])] };
-    expect(sentence(half, about)).toBe(
-      'good: Correct throughout; served clients 50 % of the time under one fault.',
-    );
+    expect(sentence(half, about)).toBe('good: Correct throughout; availability was 50 % under one fault.');
     expect(sentence(half, { ...about, leaderships: [{ timeMs: 0, node: 'n1', term: 1 }] })).toBe(
-      'good: Correct throughout; served clients 50 % of the time under one fault (a majority was up and connected 25 % of the time).',
+      'good: Correct throughout; availability was 50 % under one fault (a majority was up and connected 25 % of the time).',
     );
   });
 
@@ -179,13 +177,13 @@ describe('the headline of a report', () => {
     let rare = served();
     for (const ms of [210, 410, 610, 810]) rare = rare.op(0, { f: 'read' }, [ms, ms + 10], { type: 'fail' });
     expect(sentence(rare, { load: { fromMs: 0, toMs: 1000 } })).toBe(
-      'fair: No wrong answer was found, but clients were served only 20 % of the time.',
+      'fair: No violation was found, but availability was only 20 %.',
     );
   });
 
   it('never calls a run good in which no operation was served', () => {
     const failed = new Script().op(0, { f: 'write', value: 1 }, [10, 20], { type: 'fail' });
-    expect(sentence(failed)).toBe('fair: No operation was served under load, so nothing is shown.');
+    expect(sentence(failed)).toBe('fair: No operation was served under load, so the run is inconclusive.');
     expect(sentence(new Script())).toMatch(/^fair: /);
   });
 

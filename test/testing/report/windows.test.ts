@@ -68,7 +68,7 @@ describe('windows of time', () => {
   });
 });
 
-describe('time with service', () => {
+describe('availability', () => {
   const states = (all: readonly Asked[], load = { fromMs: 0, toMs: END }) =>
     serviceOf(all, ['n1', 'n2'], END, load);
 

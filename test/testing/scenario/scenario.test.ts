@@ -226,7 +226,7 @@ it.each([
   [{ actors: {} }, 'the scenario has no actors'],
   [{ results: { pay: [{ output: 1 }] } }, '"results" names "pay"'],
   [{ results: { charge: [{ receipt: 1 }] } }, 'a result of charge is {"receipt":1}'],
-  [{ actors: { order: {} } }, 'the actor "order" is no machine'],
+  [{ actors: { order: {} } }, 'the actor "order" is not a machine'],
   [{ actors: { order, other: careless } }, 'two machines "order"'],
   [
     { actors: { order: { machine: order, input: { log() {} } } } },

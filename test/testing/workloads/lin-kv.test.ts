@@ -120,9 +120,9 @@ describe('what a reply of ryw-kv may look like', () => {
 
   test.each([
     ['write', { type: 'write_ok' }, 'without the field "commit_index"'],
-    ['read', { type: 'read_ok', value: 1, commit_index: -1 }, 'that is not an integer from 0 on'],
-    ['cas', { type: 'cas_ok', commit_index: 1.5 }, 'that is not an integer from 0 on'],
-    ['ryw_read', { ...own, waited_ms: -1 }, 'that is not a number from 0 on'],
+    ['read', { type: 'read_ok', value: 1, commit_index: -1 }, 'that is not a non-negative integer'],
+    ['cas', { type: 'cas_ok', commit_index: 1.5 }, 'that is not a non-negative integer'],
+    ['ryw_read', { ...own, waited_ms: -1 }, 'that is not a non-negative number'],
     ['ryw_read', { ...own, commit_index: 3 }, 'with the field "commit_index"'],
     ['ryw_read', { ...own, served_by: 'n1' }, 'its own, yet served by another'],
     ['ryw_read', { ...passed, served_by: 'n2' }, 'redirected value, yet served by itself'],

@@ -96,7 +96,7 @@ it('counts an actor in all its states, and only an active one as waiting', () =>
     { ...group, value: { a: { x: 'on', y: 'on' } }, count: 3, status: 'error', since: 1 },
     { ...group, value: 'end', count: 7, status: 'done', since: 2 },
   ]);
-  expect(counts.get('')).toEqual({ total: 12, failed: 3, retrying: 2, paused: 0, done: 7, oldestMs: 9 });
+  expect(counts.get('')).toEqual({ total: 12, suspended: 3, retrying: 2, paused: 0, done: 7, oldestMs: 9 });
   expect(['a', 'a.x.on', 'a.y.on'].map((path) => counts.get(path)?.total)).toEqual([5, 5, 3]);
 });
 

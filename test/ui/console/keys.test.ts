@@ -41,7 +41,7 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     const cluster = await openKey({ mode: 'vv' }, 'milk', 'tea');
     await lights('siblings-register.conflicted');
     await press('Replace 2 siblings');
-    await shows('form', 'This is the list of all siblings');
+    await shows('form', 'These are all the siblings');
     await shows('.versions .tag', ': 1|n1@');
     await page.getByLabel('value').fill('"milk and tea"');
     await cluster.put(KEY, 'rice');

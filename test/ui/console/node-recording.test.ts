@@ -28,7 +28,7 @@ it('shows the other nodes as its own node knows them, and reports no election wh
   expect(recording.picture.news.map(({ text }) => text)).toEqual(['n3 does not answer n1']);
   recording.showMembers({ leader: 'n1', voters, learners: [], unreachable: ['n2', 'n3'] });
   recording.finish();
-  expect(headlineOf(recording.world)).toBe('No node runs; n1, n2 and n3 are down.');
+  expect(headlineOf(recording.world)).toBe('No node is running; n1, n2 and n3 are down.');
 });
 
 it('draws appends with entries and their responses, and heartbeats only on request', () => {

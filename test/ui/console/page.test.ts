@@ -80,8 +80,8 @@ describe.skipIf(executable === null)('the console', () => {
     await signIn(READER);
   });
 
-  it('counts the actors of each state live, and marks the failed and the long-waiting ones', async () => {
-    await shows('h1', '26 actors; 1 has failed.');
+  it('counts the actors of each state live, and marks the suspended and the long-waiting ones', async () => {
+    await shows('h1', '26 actors; 1 is suspended.');
     await shows('[data-marks="labelling"] .failed', '1');
     await shows('[data-marks="new"] .late', ' s');
     expect(await page.locator('[data-marks="labelling"] .late').count()).toBe(0);
@@ -96,7 +96,7 @@ describe.skipIf(executable === null)('the console', () => {
     await shows('tbody td:first-child a', 'p-30|p-31|p-32|p-33|p-34|p-35');
   });
 
-  it('shows the data of a failed actor as text, and a reader cannot repair it', async () => {
+  it('shows the data of a suspended actor as text, and a reader cannot repair it', async () => {
     await page.click('[data-marks="labelling"] .failed');
     await page.getByRole('link', { name: HOSTILE }).first().click();
     await shows('.problem', '<img src=x onerror=alert(1)> a planted bug');
@@ -110,6 +110,13 @@ describe.skipIf(executable === null)('the console', () => {
     await page.goto(`${home}/#token=${ADMIN}`);
     await page.waitForURL(/#\/$/);
     await page.goBack();
+  });
+
+  it('shows the history beside the chart on a laptop screen', async () => {
+    await page.locator('.history li').first().waitFor();
+    const chart = await page.locator('.lit').boundingBox();
+    const history = await page.locator('.history').boundingBox();
+    expect(history?.y).toBe(chart?.y);
   });
 
   it('retries, pauses, sends events and fires a timer of 14 days', async () => {

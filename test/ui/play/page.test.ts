@@ -212,7 +212,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.waitForSelector('.drawing [data-state="raft.leader.serving"].active');
     await says('.facts', /In term 1 it has voted for itself.*heartbeats in \d+ ms/);
     await use('Message write from c-1 to n1');
-    await use('Lose this message');
+    await use('Drop this message');
     await expect.poll(() => page.url(), SOON).toMatch(/710:cut:n4:n5,710:lose:\d+/);
     await page.keyboard.press('Shift+ArrowLeft');
     await says('.now', '0.700 s');

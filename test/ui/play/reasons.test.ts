@@ -56,9 +56,9 @@ it('tells the life of a leader, with the eventless transitions', () => {
     'n1 becomes the leader of term 1',
     'n1 commits entry #1',
     'n1 may serve reads now',
-    'n1 takes a request of a client',
+    'n1 accepts a client request',
     'n1 commits “write 1”',
-    'n1 takes a request of a client',
+    'n1 accepts a client request',
     'n1 answers a read',
     'n1 steps down',
   ]);

@@ -38,11 +38,11 @@ export function httpTransport({ url, ...access }: HttpAddress): Transport {
 export async function identifyStore(address: HttpAddress): Promise<'raft' | 'conflict'> {
   const { status, body } = await requestJson(`${address.url}/health`, address);
   if (!isFields(body) || (status !== 200 && body.code === undefined))
-    throw new Error('no node answers there');
+    throw new Error('no node responds at that address');
   if (body.store === 'postgres')
     throw new UsageError(
       `${address.url} is a worker on PostgreSQL, and admin is for the Raft store`,
-      `workers join and leave by themselves, and GET ${address.url}/members lists them`,
+      `workers join and leave automatically, and GET ${address.url}/members lists them`,
     );
   return body.store === 'conflict' ? 'conflict' : 'raft';
 }

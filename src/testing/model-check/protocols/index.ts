@@ -34,7 +34,7 @@ function protocol<const N extends string>(
   return { name, purpose, limits, modelOf: modelOf as never, furtherSearches };
 }
 
-const nodes = (usual: number, most: number) => ({ least: 1, usual, most, help: 'nodes of the cluster' });
+const nodes = (usual: number, most: number) => ({ least: 1, usual, most, help: 'number of nodes' });
 
 export const PROTOCOLS: readonly Protocol[] = [
   protocol(
@@ -42,16 +42,16 @@ export const PROTOCOLS: readonly Protocol[] = [
     'elections, log, commits and reads of a Raft cluster',
     {
       nodes: nodes(3, 5),
-      deposed: { usual: 0, most: 1, help: 'leaders at the start that never hear of their successor' },
+      deposed: { usual: 0, most: 1, help: 'initial leaders that never learn of their successor' },
       timeouts: { usual: 1, most: 9, help: 'elections that nodes start' },
-      writes: { usual: 1, most: 9, help: 'writes of clients' },
-      reads: { usual: 0, most: 9, help: 'reads of clients' },
-      crashes: { usual: 0, most: 9, help: 'crashes of nodes, which keep what is on their disks' },
+      writes: { usual: 1, most: 9, help: 'client writes' },
+      reads: { usual: 0, most: 9, help: 'client reads' },
+      crashes: { usual: 0, most: 9, help: 'node crashes that preserve the disk' },
       'lost-disks': { usual: 0, most: 2, help: 'restarts of one node with an empty disk' },
       heartbeats: {
         usual: 0,
         most: 9,
-        help: 'heartbeats of leaders, and checks that they still have a majority',
+        help: 'leader heartbeats and quorum checks',
       },
       changes: { usual: 0, most: 2, help: 'removals of voters by an operator' },
     },
@@ -60,11 +60,11 @@ export const PROTOCOLS: readonly Protocol[] = [
   ),
   protocol(
     'requests',
-    'how a write gets into the log once, whatever is repeated',
+    'exactly-once writes despite retries and duplicates',
     {
       nodes: nodes(2, 5),
-      writes: { usual: 2, most: 9, help: 'writes of clients' },
-      elections: { usual: 2, most: 9, help: 'changes of the leader' },
+      writes: { usual: 2, most: 9, help: 'client writes' },
+      elections: { usual: 2, most: 9, help: 'leader changes' },
     },
     requestsModel as never,
   ),
@@ -73,8 +73,8 @@ export const PROTOCOLS: readonly Protocol[] = [
     'a client that reads its writes at any node',
     {
       nodes: nodes(3, 5),
-      writes: { usual: 2, most: 9, help: 'writes of the client' },
-      reads: { usual: 2, most: 9, help: 'reads of the client' },
+      writes: { usual: 2, most: 9, help: 'client writes' },
+      reads: { usual: 2, most: 9, help: 'client reads' },
       crashes: { usual: 1, most: 9, help: 'crashes of followers, which lose their memory' },
     },
     sessionModel as never,
@@ -84,27 +84,31 @@ export const PROTOCOLS: readonly Protocol[] = [
     'the conflict store: no concurrent write is lost, and all nodes agree in the end',
     {
       nodes: nodes(2, 5),
-      writes: { usual: 2, most: 9, help: 'writes of clients' },
-      rounds: { usual: 1, most: 9, help: 'comparisons that nodes start with another one' },
+      writes: { usual: 2, most: 9, help: 'client writes' },
+      rounds: { usual: 1, most: 9, help: 'anti-entropy rounds' },
     },
     gossipModel as never,
   ),
   protocol(
     'ownership',
-    'workers on PostgreSQL: leases, reads, the fence, and how they share the partitions',
+    'PostgreSQL workers: leases, reads, fencing and partition assignment',
     {
       nodes: { least: 1, usual: 2, most: 4, help: 'workers' },
-      partitions: { least: 1, usual: 2, most: 4, help: 'partitions of the actors' },
-      writes: { usual: 2, most: 9, help: 'steps of actors' },
-      reads: { usual: 0, most: 9, help: 'reads of clients' },
+      partitions: { least: 1, usual: 2, most: 4, help: 'number of partitions' },
+      writes: { usual: 2, most: 9, help: 'actor steps' },
+      reads: { usual: 0, most: 9, help: 'client reads' },
       promotions: {
         usual: 0,
         most: 2,
-        help: 'promotions of a synchronous standby, while the old primary runs on',
+        help: 'promotions of a synchronous standby, while the old primary keeps running',
       },
-      timeouts: { usual: 1, most: 9, help: 'leases that end, in the database or only for their worker' },
-      stops: { usual: 0, most: 4, help: 'workers that stop on purpose' },
-      duplicates: { usual: 0, most: 9, help: 'statements that arrive a second time, and late' },
+      timeouts: {
+        usual: 1,
+        most: 9,
+        help: 'lease expirations, in the database or only as seen by the worker',
+      },
+      stops: { usual: 0, most: 4, help: 'graceful worker shutdowns' },
+      duplicates: { usual: 0, most: 9, help: 'delayed duplicate statements' },
     },
     ownershipModel as never,
     [{ partitions: 1, writes: 1, reads: 2, promotions: 1, timeouts: 0 }],

@@ -98,7 +98,7 @@ function kindOf({ id, src, dest, lost }: LoggedMessage, { roles }: Excerpt): str
 /** `n1 → n2 pass {"seq":3}` */
 function describeMessage(message: LoggedMessage): string {
   const { src, dest, type, lost, endedMs } = message;
-  const outcome = lost !== null ? ` (lost: ${lost})` : endedMs === null ? ' (still on its way)' : '';
+  const outcome = lost !== null ? ` (lost: ${lost})` : endedMs === null ? ' (still in flight)' : '';
   return `${src} → ${dest} ${type}${outcome} ${fieldsOf(message)}`.trimEnd();
 }
 

@@ -37,7 +37,7 @@ const throughput: Draw = (run, view) => {
   return rates(run, view, finest?.widthMs ?? 1, series, {
     name: 'throughput',
     faults: 'below',
-    label: 'Operations a second over time, by outcome. The table below has the numbers.',
+    label: 'Operations per second over time, by outcome. The table below has the numbers.',
   });
 };
 
@@ -50,7 +50,7 @@ const messages: Draw = (run, view) => {
     types.map(({ counts }, i) => [`type-${i}`, counts]),
     {
       name: 'messages',
-      label: `Messages between nodes a second over time, by type: ${types.map(({ name }) => name).join(', ')}.`,
+      label: `Messages between nodes per second over time, by type: ${types.map(({ name }) => name).join(', ')}.`,
       nothing: types.length === 0 && 'no messages between nodes',
     },
   );
@@ -191,7 +191,7 @@ const service: Draw = (run, view) => {
   );
   return picture(run, view, {
     name: 'service',
-    label: `Time with service, for each node: ${named.join(', ')}.`,
+    label: `Availability by node: ${named.join(', ')}.`,
     height: rows.length * ROW + 4,
     left: named.map((words, row) => [(row + 0.5) * ROW + 2, words]),
     marks: [

@@ -176,7 +176,7 @@ export class RunView {
     this.#root.classList.toggle('zoomed', !isAll);
     const output = this.#root.querySelector('.tools output');
     const times = [view.fromMs, view.toMs].map((ms) => timeText(ms, this.#length));
-    if (output !== null) output.textContent = isAll ? `all of it: ${times[1]}` : times.join(' to ');
+    if (output !== null) output.textContent = isAll ? `whole run: ${times[1]}` : times.join(' to ');
   }
 
   /** Draws a vertical line at the pointer in all pictures, and describes the operation under it. */

@@ -6,7 +6,7 @@ import { fileForEach } from './format.ts';
 /** The drawing as pixels, in light mode, and large enough for screens with a high resolution. */
 export const png = fileForEach(
   'png',
-  'the same drawing as pixels, for programs that show no SVG',
+  'a raster image, for programs that cannot display SVG',
   '.png',
   async (chart) => {
     const svg = withFittedSpans(await drawModel(chart));

@@ -111,7 +111,7 @@ export function Drawing({ svg, actor, zoom, height, scales = SCALES, children }:
 }
 
 function absenceText({ charts }: World, actor: ActorView | undefined): string {
-  if (actor === undefined) return 'This actor is not there at this moment.';
+  if (actor === undefined) return 'This actor does not exist at this point in the run.';
   return isBeingDrawn(charts[actor.chart]) ? 'Drawing the chart …' : 'This actor has no chart.';
 }
 

@@ -54,7 +54,7 @@ export function Events({ recording, player, view, setView }: Props) {
         })}
         {found.length === 0 ? (
           <li class="empty">
-            nothing like that{' '}
+            no matching events{' '}
             {searchedAll ? 'before this moment' : `among the latest ${MAX_SEARCHED} records`}
           </li>
         ) : null}

@@ -8,10 +8,8 @@ type BarProps = { readonly recording: Recording; readonly open: (file: File) => 
 export function Bar({ recording, open }: BarProps) {
   const { header, isLive, before, missed, problems } = recording;
   const notes = [
-    ...(before > 0 ? [`${formatNumber(before)} older records were dropped: memory is bounded.`] : []),
-    ...(missed > 0
-      ? [`This page was too slow for ${formatNumber(missed)} records, and continued after them.`]
-      : []),
+    ...(before > 0 ? [`${formatNumber(before)} older records were dropped to limit memory use.`] : []),
+    ...(missed > 0 ? [`This page could not keep up, and skipped ${formatNumber(missed)} records.`] : []),
     ...problems.slice(0, 3),
     ...(problems.length > 3 ? [`and ${problems.length - 3} more such lines`] : []),
   ];

@@ -40,8 +40,10 @@ function leadershipOf(statuses: readonly NodeStatus[]): string {
     )} ${asks} for votes`;
   }
   if (withRole('follower').length > 0) return 'No leader: the followers wait for one';
-  if (withRole('other').length > 0) return 'Every node takes writes';
-  return withRole('down').length + withRole('paused').length > 0 ? 'No node runs' : 'No node runs yet';
+  if (withRole('other').length > 0) return 'Every node accepts writes';
+  return withRole('down').length + withRole('paused').length > 0
+    ? 'No node is running'
+    : 'No node is running yet';
 }
 
 function problemOf(

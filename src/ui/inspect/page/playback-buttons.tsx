@@ -49,7 +49,7 @@ export function Transport({ isPaused, news, toggle, step, jump }: TransportProps
       </button>
       {button('previous', `previous ${news} (Shift ←)`, () => jump(-1))}
       {button('back', 'one step back (←)', () => step(-1))}
-      {button('on', 'one step on (→)', () => step(1))}
+      {button('on', 'one step forward (→)', () => step(1))}
       {button('next', `next ${news} (Shift →)`, () => jump(1))}
     </>
   );

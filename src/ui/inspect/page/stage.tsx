@@ -72,7 +72,7 @@ function latestNews({ news }: Picture, ms: number): string {
 function Welcome() {
   return (
     <div class="welcome">
-      <h1>Nothing runs yet</h1>
+      <h1>Nothing is running yet</h1>
       <p class="quiet">
         Open a trace, a file that <code>npx actorum sim --trace run.jsonl</code>, <code>test</code> or{' '}
         <code>node</code> has written.

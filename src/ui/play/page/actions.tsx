@@ -21,7 +21,7 @@ export function Actions(props: Props) {
     ? `“${transit.text || transit.body.type}” from ${nameOf(transit.src)} to ${nameOf(transit.dest)}`
     : host?.name;
   const others = host ? actionsAt(host, session) : actionsOn(session);
-  const actions: Action[] = transit ? [['Lose this message', [`lose:${transit.number}`], 'harm']] : others;
+  const actions: Action[] = transit ? [['Drop this message', [`lose:${transit.number}`], 'harm']] : others;
   if (!game.takesMoves) {
     const state = session.run.isOver ? 'The run is over.' : 'The cluster recovers.';
     return <p class="actions quiet">{state} Go back in time to change something.</p>;

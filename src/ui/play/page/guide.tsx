@@ -31,13 +31,13 @@ export function Guide(props: Props) {
             <b>Select a node</b> to kill it or look inside.
           </li>
           <li>
-            <b>Draw through a link</b> to cut it.
+            <b>Drag across a link</b> to cut it.
           </li>
           <li>
-            <b>Catch a message</b> to lose it.
+            <b>Catch a message</b> to drop it.
           </li>
           <li>
-            <b>Drag the time back</b> for another future.
+            <b>Rewind the timeline</b> for another future.
           </li>
         </ul>
       )}

@@ -18,9 +18,9 @@ export function Verdict(props: Props) {
   const isFine = verdict.headlines.every(({ kind }) => kind === 'good');
   const [appearance, title] =
     failure !== null
-      ? ['bad', 'This run breaks a promise']
+      ? ['bad', 'This run violates a guarantee']
       : isFine
-        ? ['good', 'The cluster keeps its promises']
+        ? ['good', 'The cluster keeps its guarantees']
         : ['', 'How this run ends'];
   return (
     <section class="card verdict">

@@ -22,17 +22,17 @@ export const clocks: Story = {
   opens: waited(50),
   scenes: [
     {
-      text: 'This store has no leader. Any node takes a write, stamps it with its own clock, and passes it on. The latest stamp wins.',
+      text: 'This store has no leader. Any node accepts a write, stamps it with its own clock, and passes it on. The latest timestamp wins.',
       moves: ['write:n3'],
       until: all(holds(THREE, '1'), noted('write 1: ok')),
     },
     {
-      text: 'We set the clock of n1 five seconds ahead. The client writes 2 there. This write gets a stamp from the future.',
+      text: 'We set the clock of n1 five seconds ahead. The client writes 2 there. This write gets a timestamp from the future.',
       moves: ['clock:n1:5000', 'write:n1'],
       until: all(holds(THREE, '2'), noted('write 2: ok')),
     },
     {
-      text: 'Then the client writes 3 at n2, and gets an “ok”. But its stamp looks older, so every node keeps 2. The latest write is lost, without any error.',
+      text: 'Then the client writes 3 at n2, and gets an “ok”. But its timestamp looks older, so every node keeps 2. The latest write is lost, without any error.',
       moves: ['write:n2'],
       until: all(hasLostLatest, waited(150)),
     },
@@ -57,7 +57,7 @@ export const clocks: Story = {
     },
   ],
   question: {
-    text: 'Back to stamps, with all clocks right. Can a slow clock lose a write, too?',
+    text: 'Back to timestamps, with all clocks correct. Can a slow clock lose a write, too?',
     hint: 'Select n2, set its clock back, and write there.',
     back: 0,
     waitsFor: 'write',

@@ -33,7 +33,7 @@ export const minority: Story = {
       until: hasLogged('n1 n2', '1'),
     },
     {
-      text: 'Two copies are no majority, so the boxes stay hollow. n1 gives up its crown. The other three are a majority, and elect n4.',
+      text: 'Two copies are not a majority, so the boxes stay hollow. n1 gives up its crown. The other three are a majority, and elect n4.',
       until: all(isIn('n1', 'follower'), isIn('n4', 'leader.serving')),
     },
     {
@@ -49,7 +49,7 @@ export const minority: Story = {
   ],
   question: {
     text: 'Can you silence the whole cluster without killing a node?',
-    hint: 'Draw through links to cut them. No node may keep two links.',
+    hint: 'Drag across links to cut them. No node may keep two links.',
     isSolved: all(hasNoLeader, hasNoMajority, waited(500)),
     solution: [...cutsBetween(['n1', 'n2'], ['n3', 'n4', 'n5']), ...cutsBetween(['n3', 'n4'], ['n5'])],
     answer:

@@ -27,6 +27,8 @@ describe('admin requests over HTTP', () => {
   it('need a node at the address', async () => {
     server = await startServer();
     await server.close();
-    await expect(identifyStore({ url: server.url })).rejects.toThrow('no server listens there');
+    await expect(identifyStore({ url: server.url })).rejects.toThrow(
+      'no server is listening at that address',
+    );
   });
 });

@@ -26,7 +26,7 @@ const followers = NODES.map((node) => raft(node, { follower: 'following' }, 3));
 const led = [...followers, raft('n2', { leader: 'serving' }, 3)];
 
 it.each<[string, readonly TraceRecord[]]>([
-  ['No node runs yet.', []],
+  ['No node is running yet.', []],
   [
     '4 nodes run; n1 is down.',
     [

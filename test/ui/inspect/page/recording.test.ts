@@ -89,7 +89,7 @@ describe('the page', () => {
     ]);
     readEmbedded(`{"format":"song"}\n${JSON.stringify(RECORDS[2])}`, recording);
     expect(recording.records).toEqual(RECORDS.slice(0, 2));
-    expect(recording.problems.at(-1)).toMatch(/^embedded in this page is no trace/);
+    expect(recording.problems.at(-1)).toMatch(/^embedded in this page is not a trace/);
   });
 
   it('draws every message with its outcome, and all leaders', () => {
