@@ -31,7 +31,7 @@ export class Member {
     this.#program = null;
     if (program.kill('SIGTERM')) await once(program, 'close');
     assert.equal(program.exitCode, 0, program.output);
-    assert.doesNotMatch(program.output, /cannot read|no message of a node/);
+    assert.doesNotMatch(program.output, /cannot read|not a peer message/);
   }
 
   kill(): void {

@@ -172,8 +172,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   }
 
   function missed(name: string, peer: Peer, reason: string | null, needsHelp: boolean): void {
-    if (peer.downSinceMs === null)
-      onInfo(`lost the connection to ${name}: ${reason ?? 'closed by the peer'}`);
+    if (peer.downSinceMs === null) onInfo(`lost the connection to ${name}: ${reason ?? 'it was closed'}`);
     peer.downSinceMs ??= monotonicMs();
     peer.refusal = reason?.startsWith(REFUSED) ? reason.slice(REFUSED.length) : undefined;
     const isLong = monotonicMs() - peer.downSinceMs >= WARN_AFTER_MS;

@@ -200,7 +200,11 @@ export function checkRegisters(
   const { verdict, reason, operations, keys } = result;
   const count = `${formatNumber(operations)} operations`;
   const headline: { readonly [verdict in typeof result.verdict]: Headline } = {
-    ok: { kind: 'good', mark: 'LINEARIZABLE', text: `${count}, including the final reads; ${reason}` },
+    ok: {
+      kind: 'good',
+      mark: 'LINEARIZABLE',
+      text: `${count}, counting the final reads but not failed operations; ${reason}`,
+    },
     illegal: { kind: 'bad', mark: 'NOT LINEARIZABLE', text: reason },
     unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason },
   };
