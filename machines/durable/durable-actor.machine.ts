@@ -141,7 +141,8 @@ export const durableActorMachine = setup({
     discard: { actions: 'discard' },
     migrate: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
-  } as const satisfies Record<RequestType, unknown>,
+    // An import reaches this chart as `create`.
+  } as const satisfies Record<Exclude<RequestType, 'import'>, unknown>,
   states: {
     absent: {
       description: 'The store has no such actor. A first step that does not succeed creates nothing.',

@@ -46,6 +46,7 @@ export const REPAIRS = {
 const TABLE = {
   send: { payload: { field: 'event', isRequired: true }, canGrow: true },
   create: { payload: { field: 'input', isRequired: false }, canGrow: true },
+  import: { payload: { field: 'state', isRequired: true }, canGrow: true },
   remove: { canGrow: false },
   ...REPAIRS,
 } as const;

@@ -28,6 +28,8 @@ export type ActorService = {
   request(op: ActorOperation, bytes: number): Promise<Answer>;
   /** Reads an actor. The outcome is `look_ok` or an error. The returned index can be passed to `watch`. */
   read(type: string, id: string, seen: number | null): Promise<Answer>;
+  /** Reads an actor's stored row, which is null if it does not exist. The read is linearizable. */
+  readRow(type: string, id: string): Promise<{ readonly row: ActorRow | null; readonly index: number }>;
   /**
    * Returns an actor's steps after the given commit index, oldest first, or null if the actor does not exist.
    * `isTruncated` is true if some of the requested steps have already been discarded.

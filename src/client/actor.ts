@@ -1,8 +1,14 @@
 import { catchError, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
-import type { CreateArguments } from '../protocol/machine-types.ts';
-import { bodyOf } from '../protocol/rich-json.ts';
+import {
+  buildCreateBody,
+  CREATE_FIELDS,
+  type CreateArguments,
+  type CreateFields,
+  type ExportedActor,
+} from '../protocol/machine-types.ts';
+import { bodyOf, revive } from '../protocol/rich-json.ts';
 import { deriveBase, expandSnapshot } from '../protocol/snapshot-deltas.ts';
 import { abortable, aborts } from './abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
@@ -150,16 +156,35 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   /**
    * Creates the actor, and resolves with its first snapshot. Without an input, the machine gets `{ id }`.
-   * @throws RequestFailed with status 409 if the actor exists
+   * With a `snapshot`, it continues an actor that has run elsewhere.
+   *
+   * @example
+   * await order.create({ snapshot: local.getPersistedSnapshot(), promises: 'fail' });
+   * @throws RequestFailed with status 409 if the actor exists, and 400 if the snapshot does not fit
    */
   async create(...[options = {}]: CreateArguments<M, ChangeOptions>): Promise<ActorSnapshot<M>> {
     return await this.#create(options);
   }
 
-  async #create(options: ChangeOptions & { readonly input?: unknown }): Promise<ActorSnapshot<M>> {
-    checkOptionNames('create', options, ['input', ...CHANGE_OPTIONS]);
-    const { input, ...call } = options;
-    return await this.#change('create', 'PUT', bodyOf({ input }, ''), call);
+  async #create(options: ChangeOptions & CreateFields): Promise<ActorSnapshot<M>> {
+    checkOptionNames('create', options, [...CREATE_FIELDS, ...CHANGE_OPTIONS]);
+    const { input, snapshot, timers, promises, ...call } = options;
+    const body = buildCreateBody(options);
+    return await this.#change('create', 'PUT', bodyOf(body, ''), call);
+  }
+
+  /**
+   * Reads the actor as XState's persisted snapshot, with its timers. It is undefined if the actor does not exist.
+   *
+   * @example
+   * const exported = await cluster.actor('order', 'o-17').export();
+   * if (exported) createActor(order, { snapshot: exported.snapshot }).start();
+   */
+  async export(options: CallOptions = {}): Promise<ExportedActor | undefined> {
+    checkOptionNames('export', options, CALL_OPTIONS);
+    const request = { type: 'export', key: this.#target.key, path: `${this.#target.path}/export` };
+    const { status, body } = await read(this.#connection, request, options);
+    return status === 404 ? undefined : revive(body as never);
   }
 
   /**

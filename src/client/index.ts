@@ -9,7 +9,16 @@
  */
 
 export type { BulkResult, CountGroup, Fields, ListItem } from '../protocol/actor-lists.ts';
-export type { CreateArguments, IdOf, MachineOf, Machines, StatePath } from '../protocol/machine-types.ts';
+export type {
+  CreateArguments,
+  ExportedActor,
+  IdOf,
+  ImportedActor,
+  MachineOf,
+  Machines,
+  PersistedTimer,
+  StatePath,
+} from '../protocol/machine-types.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,

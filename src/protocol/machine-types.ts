@@ -1,4 +1,12 @@
-import type { ActorRef, AnyStateMachine, EventFromLogic, InputFrom, Snapshot, StateSchemaFrom } from 'xstate';
+import type {
+  ActorRef,
+  AnyEventObject,
+  AnyStateMachine,
+  EventFromLogic,
+  InputFrom,
+  Snapshot,
+  StateSchemaFrom,
+} from 'xstate';
 
 /**
  * Derives the types of calls from one type of all machines. Declare it member by member, so that machines can refer to it.
@@ -42,8 +50,8 @@ type PathsIn<Schema> = Schema extends { readonly states: infer States }
 /** The last argument of `create`. It needs an `input`, unless the default `{ id }` fits the machine. */
 export type CreateArguments<M extends AnyStateMachine, Options> =
   true extends FitsDefault<InputFrom<M>>
-    ? [options?: Options & { readonly input?: InputFrom<M> }]
-    : [options: Options & { readonly input: InputFrom<M> }];
+    ? [options?: Options & ({ readonly input?: InputFrom<M> } | ImportedActor)]
+    : [options: Options & ({ readonly input: InputFrom<M> } | ImportedActor)];
 
 type FitsDefault<Input> = undefined extends Input
   ? true
@@ -64,3 +72,47 @@ export type System<A> = {
     name: `${T}/${string}`,
   ): ActorRef<Snapshot<unknown>, EventFromLogic<MachineOf<A, T>>>;
 };
+
+/** A pending timer. XState's persisted snapshots have none. */
+export type PersistedTimer = {
+  /** The event of an `after`, such as `xstate.after.5000.order.unpaid`, or that of a delayed `raise` or `sendTo`. */
+  readonly event: string | AnyEventObject;
+  /** In Unix milliseconds. An overdue timer fires at once. Null marks an `after` that has already fired. */
+  readonly due: number | null;
+  /** The id by which the machine cancels the timer. */
+  readonly id?: string;
+  /** The ids that lead from the root to the child that has set the timer. */
+  readonly child?: readonly string[];
+  /** The receiver of a delayed `sendTo`, as a persisted ref. */
+  readonly to?: { readonly xstate$$type: 1; readonly id: string };
+};
+
+/** An actor in XState's terms. `createActor(machine, { snapshot })` restores it without its timers. */
+export type ExportedActor = {
+  readonly snapshot: Snapshot<unknown>;
+  readonly timers: readonly PersistedTimer[];
+};
+
+/** The state with which `create` continues an actor that has run elsewhere. No entry action runs. */
+export type ImportedActor = {
+  /** The result of XState's `getPersistedSnapshot()`. */
+  readonly snapshot: object;
+  /** An active `after` that is not listed starts its whole delay now. */
+  readonly timers?: readonly PersistedTimer[] | undefined;
+  /** Whether open promises run again, or are rejected with an `ImportError`. Required if the snapshot has any. */
+  readonly promises?: 'restart' | 'fail' | undefined;
+  readonly input?: never;
+};
+
+/** The options of `create` that form the body of its request. */
+export const CREATE_FIELDS = ['input', 'snapshot', 'timers', 'promises'] as const;
+export type CreateFields = { readonly [field in (typeof CREATE_FIELDS)[number]]?: unknown };
+
+/** Selects those options. An undefined `snapshot` becomes null and is refused, because a fresh start would run actions. */
+export function buildCreateBody(options: CreateFields): CreateFields {
+  const given = CREATE_FIELDS.filter((field) => options[field] !== undefined).map((field) => [
+    field,
+    options[field],
+  ]);
+  return { ...('snapshot' in options && { snapshot: null }), ...Object.fromEntries(given) };
+}

@@ -56,6 +56,7 @@ export function conflictBackend(
     hasElsewhere: refuse,
     request: refuse,
     read: refuse,
+    readRow: refuse,
     history: refuse,
     list: refuse,
     messages: refuse,

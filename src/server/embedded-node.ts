@@ -9,6 +9,7 @@ import type { Replacement } from '../actors/step/restore.ts';
 import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import type { CreateArguments, MachineOf, Machines } from '../protocol/machine-types.ts';
+import { buildCreateBody } from '../protocol/machine-types.ts';
 import { isUsageError } from '../util/usage.ts';
 import type { HttpServer } from './app.ts';
 import type { Caller } from './http/disclosure.ts';
@@ -87,7 +88,7 @@ export type EmbeddedNode<A extends Machines = Machines> = {
     event: EventFromLogic<MachineOf<A, T>>,
     options?: CallOptions,
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
-  /** Creates an actor. `input` defaults to `{ id }`. Fails with status 409 if the actor already exists. */
+  /** Creates an actor from `input` (default `{ id }`) or a persisted `snapshot`. Fails with status 409 if it exists. */
   create<T extends keyof A & string>(
     type: T,
     id: string,
@@ -138,7 +139,9 @@ export function bindCalls(
   return {
     send: (actor, id, event, options) => change({ type: 'send', actor, id, event }, options),
     create: (actor, id, ...[options = {}]) =>
-      change({ type: 'create', actor, id, ...('input' in options && { input: options.input }) }, options),
+      'snapshot' in options
+        ? change({ type: 'import', actor, id, state: buildCreateBody(options) }, options)
+        : change({ type: 'create', actor, id, ...('input' in options && { input: options.input }) }, options),
     retry: (actor, id, options) => change({ type: 'retry', actor, id }, options),
     pause: (actor, id, options) => change({ type: 'pause', actor, id }, options),
     resume: (actor, id, options) => change({ type: 'resume', actor, id }, options),
@@ -195,12 +198,17 @@ function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<E
   };
 }
 
+const OWN_OPTIONS: { readonly [type in ActorCall['type']]?: readonly string[] } = {
+  create: ['input'],
+  import: ['snapshot', 'timers', 'promises'],
+};
+
 async function call(
   service: ActorService,
   given: ActorCall,
   options: CallOptions = {},
 ): Promise<ActorSnapshot> {
-  const known = ['idempotencyKey', 'ifIndex', ...(given.type === 'create' ? ['input'] : [])];
+  const known = ['idempotencyKey', 'ifIndex', ...(OWN_OPTIONS[given.type] ?? [])];
   checkOptionNames(given.type === 'remove' ? 'delete' : given.type, options, known);
   const { idempotencyKey, ifIndex } = options;
   const { body } = await callAsApplication(service, (caller) =>

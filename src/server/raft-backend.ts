@@ -85,6 +85,10 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       if (outcome !== null) return { outcome, index: revision() };
       return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);
     },
+    async readRow(type, id) {
+      await awaitReadable(node, null);
+      return { row: actors.readRow(type, id), index: revision() };
+    },
     async history(type, id, { after, limit }, seen) {
       await awaitReadable(node, seen);
       const found = actors.history(type, id, after);

@@ -40,7 +40,7 @@ export function replaceObjects<T>(root: T, replace: (value: object) => unknown):
       copied.push(holder);
     }
   }
-  const resolve = (value: unknown) => replacements.get(value) ?? value;
+  const resolve = (value: unknown) => (replacements.has(value) ? replacements.get(value) : value);
   for (const original of copied) fill(resolve(original) as object, original, resolve);
   return resolve(root) as T;
 }

@@ -472,6 +472,11 @@ export function activeNodes(snapshot: object): readonly AnyStateNode[] {
   return (snapshot as Partial<AnyMachineSnapshot>)._nodes ?? [];
 }
 
+/** Returns the event types of the `after`s in a snapshot's active states. */
+export function listAfters(snapshot: object): ReadonlySet<string> {
+  return new Set(activeNodes(snapshot).flatMap(({ after }) => after.map(({ eventType }) => eventType)));
+}
+
 export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
   const entries = Object.entries((snapshot.historyValue ?? {}) as { [id: string]: AnyStateNode[] });
   if (entries.length === 0) return undefined;

@@ -40,7 +40,7 @@ export function buildHistoryStep(
   if (limit === 0) return { cause: '{}', limit };
   const text = jsonObject({
     time: timeMs,
-    cause: toJson(cause.type),
+    cause: toJson(cause.type === 'import' ? 'create' : cause.type),
     from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
     ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
     event: formatEvent(types, name, cause, before, result.event),
@@ -97,6 +97,7 @@ function describeEvent(
   before: ActorRow | null,
   event: StepResult['event'],
 ): StepResult['event'] {
+  if (cause.type === 'import') return { type: 'actorum.import', state: codec.decode(cause.state) };
   if (cause.type === 'create')
     return { type: 'xstate.init', input: cause.input === undefined ? undefined : codec.decode(cause.input) };
   if (cause.type !== 'invocation' || (event?.type !== RESOLVED && event?.type !== REJECTED)) return event;

@@ -400,6 +400,14 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
   }
 
+  /** Sets a timer for a fixed time in Unix milliseconds, which may have passed. */
+  scheduleAt(source: Actor, target: Actor, event: AnyEventObject, dueMs: number, id?: string): void {
+    this.schedule(source, target, event, 0, id);
+    const timer = this.#newTimers.pop() as TimerRecord;
+    this.timers = [...this.timers.filter((one) => one !== timer), { ...timer, dueMs }];
+    this.timers.sort((a, b) => a.dueMs - b.dueMs);
+  }
+
   cancel(source: Actor, id?: string): void {
     const from = this.keyOf(source);
     this.timers = this.timers.filter(

@@ -439,7 +439,7 @@ function isSpawnedInline({ src, isInvoked }: ChildRecord): boolean {
  * sibling states or a history state.
  * @returns the value with its parallel regions in definition order, because XState 5.33 prioritizes them by key order
  */
-function checkValue(node: AnyStateNode, value: unknown): unknown {
+export function checkValue(node: AnyStateNode, value: unknown): unknown {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
   const parts =
     typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
@@ -495,7 +495,7 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
  * @param ids if given, only the timers and invocations with these ids start
  * @returns whether anything was started
  */
-function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
+export function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
   let hasStarted = false;
   const { machine } = node;
   const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };

@@ -44,6 +44,7 @@ import {
   resolveNodes,
   snapshotOf,
 } from '../model/xstate-internals.ts';
+import { importActor } from './import.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { type Replacement, restore, UnreadableChild } from './restore.ts';
 import {
@@ -161,7 +162,8 @@ export function step(
     isExplicit,
     step: null,
   });
-  let { snapshot, effects } = stepper.step(before, toChartEvent(type, row, cause));
+  const chartEvent = toChartEvent(type, row, cause);
+  let { snapshot, effects } = stepper.step(before, chartEvent);
   let ran: MachineRun | null = null;
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
@@ -169,7 +171,9 @@ export function step(
     ran = types.environment.runStep(context.nowMs, seed, run);
     ({ effects } = stepper.step(snapshot, ran));
   }
-  const result = applyEffects(effects, row, ran, () => buildRefusal(type, name, row, cause.type, ran));
+  const result = applyEffects(effects, row, ran, () =>
+    buildRefusal(type, name, row, chartEvent.type as CauseType, ran),
+  );
   if (ran === null || ran.type === 'step.taken') return result;
   return { event: ran.event, failure: ran.failure, ...result };
 }
@@ -181,6 +185,7 @@ function toChartEvent(
 ): DurableActorEvent {
   if (cause.type === 'retry')
     return { type: 'retry', hasDeadLetters: 'hasDeadLetters' in cause && cause.hasDeadLetters };
+  if (cause.type === 'import') return { type: 'create' };
   if (cause.type !== 'recover') return { type: cause.type };
   return { type: 'recover', isOutdated: row !== null && isLater(version, row.summary.version) };
 }
@@ -315,10 +320,11 @@ function runMachine(
       // Its token must differ from that of every step. Those end with a number in base 36, so a letter alone would not do.
       const first = begin({ ...context, token: context.token && `${context.token}_c` });
       if (cause.type === 'message') first.deriveKeysFrom('creation', cause.message.id);
-      first.create(resolveInput(first, cause));
-      row = cause.type === 'create' ? saveIndexed(first) : save(first);
+      if (cause.type === 'import') importActor(first, types.codec.decode(cause.state));
+      else first.create(resolveInput(first, cause));
+      row = isCreation(cause) ? saveIndexed(first) : save(first);
     }
-    if (cause.type !== 'create') {
+    if (!isCreation(cause)) {
       const live = begin(context);
       const replacement =
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
@@ -390,6 +396,10 @@ function runMachine(
 function listEnded({ children }: LiveActor): string[] {
   const ended = [...children.values()].filter(({ actor, invocation }) => invocation && !isRunning(actor));
   return ended.map(({ actor }) => actor.sessionId);
+}
+
+function isCreation({ type }: Cause): boolean {
+  return type === 'create' || type === 'import';
 }
 
 function saveIndexed(live: LiveActor): ActorRow {

@@ -5,6 +5,7 @@ import {
   COMPONENTS,
   fields,
   HEADERS,
+  IMPORT_FIELDS,
   OPERATIONS,
   type Operation,
   type Operations,
@@ -96,7 +97,8 @@ function buildBodySchema(
   { input, event, eventsByType }: JsonSchemas,
   register: (name: string, schema: Schema) => Schema,
 ): Schema | undefined {
-  if (operation === 'createActor') return input && fields({}, { input: register('input', input) });
+  if (operation === 'createActor')
+    return input && fields({}, { input: register('input', input), ...IMPORT_FIELDS });
   if (operation !== 'sendEvent') return undefined;
   if (event !== undefined) return register('event', event);
   if (eventsByType === undefined) {

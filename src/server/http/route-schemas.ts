@@ -121,6 +121,18 @@ const STEPS = listOf(
 );
 const LEASE = { id: TEXT, ttlMs: INDEX, index: INDEX };
 
+const TIMERS = listOf(
+  fields(
+    { event: { anyOf: [TEXT, named('Event')] }, due: orNull(NUMBER) },
+    { id: TEXT, child: NAMES, to: OBJECT },
+  ),
+);
+export const IMPORT_FIELDS = {
+  snapshot: OBJECT,
+  timers: TIMERS,
+  promises: { ...TEXT, enum: ['restart', 'fail'] },
+};
+
 export const COMPONENTS = {
   Event: fields({ type: TEXT }),
   Step: fields({ ...VIEW, emitted: EMITTED }),
@@ -196,6 +208,12 @@ export const OPERATIONS: Operations = {
       media: EVENTS,
     },
     {
+      id: 'exportActor',
+      summary: "An actor as XState's persisted snapshot, with its timers",
+      suffix: '/export',
+      answer: fields({ snapshot: OBJECT, timers: TIMERS }),
+    },
+    {
       id: 'getHistory',
       summary: 'The latest steps of an actor, oldest first',
       suffix: '/history',
@@ -224,9 +242,9 @@ export const OPERATIONS: Operations = {
   'PUT /actors/:type/*': [
     {
       id: 'createActor',
-      summary: 'Creates an actor',
+      summary: "Create an actor from an input, or from XState's persisted snapshot",
       headers: CHANGE,
-      body: fields({}, { input: ANY }),
+      body: fields({}, { input: ANY, ...IMPORT_FIELDS }),
       answer: named('Step'),
       status: 201,
     },
@@ -274,8 +292,10 @@ export const OPERATIONS: Operations = {
   'POST /actors': [
     {
       id: 'watchActors',
-      summary: 'Streams the snapshots of several actors',
-      body: fields({ actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR })) }),
+      summary: 'Sends the later snapshots of many actors',
+      body: fields({
+        actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR, serial: INDEX, base: INDEX })),
+      }),
       media: EVENTS,
     },
   ],

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
-import { canonical, jsonObject, toJson } from '../../../machines/json.ts';
+import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import {
   type ActorOperation,
   decodeIdempotencyKey,
@@ -53,12 +53,13 @@ export async function callActor(
   checkKey(given.id, 'id');
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
-  const field = given.type === 'send' ? 'event' : given.type === 'replace' ? 'state' : 'input';
+  const field = given.type === 'send' ? 'event' : 'state' in given ? 'state' : 'input';
   const encoded = field in given ? encodeField(actors, given[field as keyof ActorCall], field) : null;
   const parsed = type.schemas === null ? null : await validateCall(actors, type, given, encoded);
   const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
   let call = given;
   if (ask !== null) await ask(buildQuestion(call, text));
+  if (call.type === 'import') await admitImport(caller, call, text as string);
   if (ask !== null && call.once !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
     call = { ...call, once: encodeIdempotencyKey(key) };
@@ -91,6 +92,40 @@ function hashPayload(text: string): number {
   return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
 }
 
+/** @throws HttpError 401 or 403 if the caller may not create the actor, and 400 if the snapshot does not fit */
+async function admitImport({ actors, ask }: Caller, { actor, id }: ActorCall, text: string): Promise<void> {
+  await ask?.(buildQuestion({ type: 'create', actor, id }, null));
+  const returned = await callExecutor(actors.executor, 'checkImport', { name: nameOf(actor, id), text });
+  const issue =
+    returned.failure === undefined ? returned.value : { path: ['snapshot'], message: returned.failure };
+  if (issue === null) return;
+  const problem = `${issue.path.join('.')}: ${issue.message}`.slice(0, 2000);
+  throw new HttpError(400, ERROR.malformedRequest, problem, {}, { path: issue.path, issues: [issue] });
+}
+
+/**
+ * Reads an actor as the JSON of an `ExportedActor`.
+ * @throws HttpError 403 if the caller may see only a part, 404 if it does not exist, 409 if this code cannot read it
+ */
+export async function readExport(read: Permission): Promise<{ text: string; index: number }> {
+  const { caller, type, id } = read;
+  const { row, index } = await caller.actors.readRow(type.name, id);
+  const title = `${type.name} ${id}`;
+  if (row === null)
+    throw new HttpError(404, ERROR.keyDoesNotExist, `${title} does not exist`, {
+      'actorum-index': String(index),
+    });
+  if ((await read.findLimit({ text: row.view })) !== null)
+    throw new HttpError(403, ERROR.abort, `authorize hides parts of ${title}, so it cannot be exported`);
+  const returned = await callExecutor(caller.actors.executor, 'exportActor', {
+    name: nameOf(type.name, id),
+    row,
+  });
+  if (returned.failure !== undefined)
+    throw new HttpError(409, ERROR.abort, `${title} cannot be read by this code: ${returned.failure}`);
+  return { text: caller.isRich ? returned.value : withoutTypes(returned.value), index };
+}
+
 /** Discards the dead letters of an actor whose type is not in the deployed code. */
 async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index: number; body: string }> {
   const { actors, ask } = caller;
@@ -110,6 +145,8 @@ function buildQuestion(call: ActorCall, text: string | null): Question {
   const { actor: type, id } = call;
   if (call.type === 'send') return { action: 'send', type, id, event: text as string };
   if (call.type === 'create') return { action: 'create', type, id, input: text ?? JSON.stringify({ id }) };
+  // An import can produce any state, so the permission to create is not enough.
+  if (call.type === 'import') return { action: 'replace', type, id };
   return { action: call.type === 'remove' ? 'delete' : call.type, type, id };
 }
 

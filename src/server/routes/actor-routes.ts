@@ -35,6 +35,7 @@ import {
   checkState,
   checkStatus,
   readActor,
+  readExport,
   requireType,
 } from './actor-calls.ts';
 import { checkWhere, countActors, isWhere, listActors, parseWhere, type Selection } from './actor-lists.ts';
@@ -64,6 +65,7 @@ export function addActorRoutes(routes: RouteContext): void {
     GET: (request, reply) => {
       const caller = buildCaller(request);
       if (matchSuffix(request, ['history']) !== null) return history(caller, request, reply);
+      if (matchSuffix(request, ['export']) !== null) return exportOne(routes, caller, request, reply);
       const { actor, id } = parseTarget(request);
       const isStream = wantsEvents(request);
       const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
@@ -90,8 +92,10 @@ export function addActorRoutes(routes: RouteContext): void {
     PUT: (request, reply) => {
       const target = parseTarget(request);
       const body = parseRichBody(request);
+      if (isFields(body) && 'snapshot' in body)
+        return change(buildCaller(request), { type: 'import', ...target, state: body }, request, reply);
       if (!isFields(body) || Object.keys(body).some((name) => name !== 'input'))
-        throw malformed('the body must be {"input": …}, or {} for the input {"id": …}');
+        throw malformed('the body must be {"input": …}, {"snapshot": …}, or {} for the input {"id": …}');
       return change(buildCaller(request), { ...body, type: 'create', ...target }, request, reply);
     },
     DELETE: (request, reply) =>
@@ -193,7 +197,7 @@ async function change(
   reply.header('actorum-index', index).type(JSON_TYPE);
   if (cursor !== undefined) reply.header('actorum-cursor', cursor);
   if (call.type !== 'remove') reply.header('etag', etag(index));
-  if (call.type === 'create') reply.code(201);
+  if (call.type === 'create' || call.type === 'import') reply.code(201);
   return body;
 }
 
@@ -230,6 +234,22 @@ async function read(
  */
 function parseSeenIndex({ headers }: FastifyRequest): number | null {
   return parseIndex(headers['actorum-index'], 'Actorum-Index');
+}
+
+/** An export has the inputs of invocations and the events of timers, so it needs the permissions of a backup. */
+async function exportOne(
+  routes: RouteContext,
+  caller: Caller,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<string> {
+  const { actor, id } = parseTarget(request, 'export');
+  parseQuery(request, []);
+  routes.authorize(request, 'read');
+  await caller.ask?.({ action: 'backup' });
+  const { text, index } = await readExport(await admit(caller, 'read', actor, id));
+  reply.header('actorum-index', index).type(JSON_TYPE);
+  return text;
 }
 
 async function history(caller: Caller, request: FastifyRequest, reply: FastifyReply): Promise<string> {

@@ -40,7 +40,7 @@ import type { Topology } from './worker.ts';
 
 type Reads = Pick<
   ActorService,
-  'read' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
+  'read' | 'readRow' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
 >;
 type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
 /**
@@ -82,7 +82,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       return types.map((type) => known.has(type));
     }),
 
-    read: openActorRead(database, read, host),
+    ...openActorReads(database, read, host),
 
     async history(type, id, { after, limit }) {
       type Row = {
@@ -205,7 +205,7 @@ function openDeletionRead(query: Select): Reads['findDeletion'] {
   return async (type, id, after) => (await find({ name: nameOf(type, id), after })).index ?? 0;
 }
 
-function openActorRead(database: Database, read: Query, host: ReadHost): Reads['read'] {
+function openActorReads(database: Database, read: Query, host: ReadHost): Pick<Reads, 'read' | 'readRow'> {
   const find = inBatches((names: readonly string[]) =>
     database
       .rows<Found>(
@@ -215,7 +215,11 @@ function openActorRead(database: Database, read: Query, host: ReadHost): Reads['
       )
       .catch(asUnavailable),
   );
-  return async (type, id) => {
+  const readRow: Reads['readRow'] = async (type, id) => {
+    const found = await find(nameOf(type, id));
+    return { row: found.view === null ? null : decodeRowColumns(found), index: found.position };
+  };
+  const readActor: Reads['read'] = async (type, id) => {
     const name = nameOf(type, id);
     const found = await find(name).catch((error: HttpError) => error);
     if (found instanceof Error)
@@ -235,6 +239,7 @@ function openActorRead(database: Database, read: Query, host: ReadHost): Reads['
       return { outcome: buildDeployError(actor.fault), index: null };
     return answer(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
   };
+  return { read: readActor, readRow };
 }
 
 /**

@@ -63,6 +63,10 @@ export class NodeActors {
     return this.#durable.readActor({ type: 'look', actor: type, id });
   }
 
+  readRow(type: string, id: string): ActorRow | null {
+    return this.#tables.get(nameOf(type, id))?.row ?? null;
+  }
+
   /** Returns the actor's recorded steps after log index `after`, or null if the actor does not exist. */
   history(type: string, id: string, after: number): ReturnType<ActorTables['history']> | null {
     const name = nameOf(type, id);

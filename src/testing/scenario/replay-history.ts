@@ -122,6 +122,7 @@ function causesOf(
   const send = { type: 'send', event: encoded(event) } as const;
   switch (cause) {
     case 'create':
+      if (event.type === 'actorum.import') return [{ type: 'import', state: encoded(event.state) }];
       return [{ type: 'create', ...(event.input !== undefined && { input: encoded(event.input) }) }];
     case 'replace':
       return [{ type: 'replace', state: encoded({ value, context }) }];

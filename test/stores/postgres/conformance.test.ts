@@ -5,6 +5,7 @@ import { hasPostgres } from '../../support/postgres.ts';
 const FILES = [
   'server/routes/history-and-lists',
   'server/routes/indexes',
+  'server/routes/import',
   'server/routes/actor-streams',
   'server/routes/repairs',
   'server/routes/idempotency-keys',

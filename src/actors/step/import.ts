@@ -1,0 +1,361 @@
+import * as v from 'valibot';
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import { define, replaceObjects } from '../../util/containers.ts';
+import { knowsEvent } from '../model/actor-types.ts';
+import { splitName } from '../model/record.ts';
+import type { Issue } from '../model/schemas.ts';
+import { describeError, Unstorable } from '../model/values.ts';
+import type { Actor, Snapshot } from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import type { LiveActor } from './live-actor.ts';
+import { checkValue, enter } from './restore.ts';
+
+/**
+ * This file builds an actor from XState's persisted snapshot (see `ImportedActor`). XState's own restore is too lenient
+ * for that: it silently drops the children, refs and history states that it cannot find.
+ */
+
+type Path = Issue['path'];
+
+const OBJECT = v.custom<{ readonly [name: string]: unknown }>(
+  (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+  'it must be an object',
+);
+const TIMER = v.strictObject({
+  event: v.union([v.string(), v.looseObject({ type: v.string() })]),
+  due: v.nullable(v.pipe(v.number('it must be a time in Unix milliseconds'), v.minValue(0), v.finite())),
+  id: v.optional(v.string()),
+  child: v.optional(v.array(v.string()), []),
+  to: v.optional(v.unknown()),
+});
+const BODY = v.strictObject(
+  {
+    snapshot: OBJECT,
+    timers: v.optional(v.array(TIMER), []),
+    promises: v.optional(v.picklist(['restart', 'fail'])),
+  },
+  'the fields are snapshot, timers and promises',
+);
+const STATUS = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
+const MACHINE = v.object({
+  value: v.union([v.string(), OBJECT]),
+  context: OBJECT,
+  children: v.optional(OBJECT, {}),
+  historyValue: v.nullish(v.record(v.string(), v.array(v.object({ id: v.string() }))), {}),
+});
+const CHILD = v.object({
+  snapshot: OBJECT,
+  src: v.string('it must be a name from setup({ actors })'),
+  systemId: v.nullish(v.string()),
+  syncSnapshot: v.nullish(v.boolean()),
+});
+const REF = v.object({ xstate$$type: v.literal(1), id: v.string(), child: v.optional(v.string()) });
+const GENERATED_ID = /^x:(\d{1,15})$/;
+
+/** A part of a snapshot does not fit the machine. */
+class Misfit extends Unstorable {
+  readonly issue: Issue;
+
+  constructor(path: Path, message: string) {
+    super(`${path.join('.')}: ${message}`);
+    this.issue = { path, message };
+  }
+}
+
+/** Gives a new in-memory actor the state in `body`. No action runs, unless the caller lets open promises fail. */
+export function importActor(live: LiveActor, body: unknown): void {
+  const failing = new Importer(live).build(body);
+  for (const promise of failing) {
+    const error = new Error(`the promise "${promise.id}" was open when its actor was imported`);
+    const event = { type: xstate.REJECTED, data: Object.assign(error, { name: 'ImportError' }) };
+    if (xstate.isRunning(promise)) live.deliver([live.name, promise.sessionId], event);
+  }
+}
+
+/** Returns the first part of `body` that does not fit the machine, or null. It uses up `live`, and runs no action. */
+export function checkImport(live: LiveActor, body: unknown): Issue | null {
+  try {
+    new Importer(live).build(body);
+    return null;
+  } catch (error) {
+    if (error instanceof Misfit) return error.issue;
+    throw error;
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** The root or a descendant, with its persisted snapshot and the path of that in the request. */
+type Part = {
+  readonly actor: Actor;
+  readonly logic: AnyActorLogic;
+  readonly persisted: Snapshot;
+  readonly path: Path;
+  readonly parent: Part | null;
+  readonly children: Map<string, Part>;
+  readonly isRunning: boolean;
+  /** The events of its active `after`s that the request has not listed. */
+  readonly unlisted: Set<string>;
+};
+
+class Importer {
+  readonly #live: LiveActor;
+  /** Parents precede their children. */
+  readonly #parts: Part[] = [];
+  readonly #systemIds: Set<string | undefined>;
+  /** The id that the root had in its former process, once a ref has shown it. */
+  #rootId: string | undefined;
+
+  constructor(live: LiveActor) {
+    this.#live = live;
+    this.#systemIds = new Set([live.type.systemId]);
+  }
+
+  /** Returns the open promises that must fail. */
+  build(body: unknown): readonly Actor[] {
+    const live = this.#live;
+    const { snapshot, timers, promises } = parse(BODY, body, []);
+    if (snapshot.status !== 'active' && snapshot.status !== 'done')
+      throw new Misfit(
+        ['snapshot', 'status'],
+        `it is ${JSON.stringify(snapshot.status)}; it must be "active" or "done"`,
+      );
+    // A ref can point to any actor, so all of them must exist before the first one gets its data.
+    const root = this.#add(live.root, live.type.machine, snapshot, ['snapshot'], null);
+    live.phase = 'loading';
+    for (const part of this.#parts) this.#fill(part);
+    const running = this.#parts.filter(({ isRunning }) => isRunning);
+    for (const { actor } of running) actor.start();
+    live.phase = 'stepping';
+
+    for (const [position, timer] of timers.entries()) this.#setTimer(root, timer, ['timers', position]);
+    for (const { actor, unlisted } of running)
+      for (const node of listActive(actor)) enter(live, actor, node, [...unlisted]);
+
+    const open = running.filter(({ logic }) => xstate.detectInvocationKind(logic) === 'promise');
+    if (open[0] !== undefined && promises === undefined)
+      throw new Misfit(
+        open[0].path.slice(0, -1),
+        'this promise is open, and may have done its work; set "promises" to "restart" to run it again, or to "fail" to reject it',
+      );
+    return promises === 'fail' ? open.map(({ actor }) => actor) : [];
+  }
+
+  #add(actor: Actor, logic: AnyActorLogic, given: object, path: Path, parent: Part | null): Part {
+    const isRunning = parse(STATUS, given, path).status === 'active' && parent?.isRunning !== false;
+    const part: Part = {
+      actor,
+      logic,
+      persisted: given as Snapshot,
+      path,
+      parent,
+      children: new Map(),
+      unlisted: new Set(),
+      isRunning,
+    };
+    this.#parts.push(part);
+    if (!isRunning) xstate.markEnded(actor);
+    const machine = xstate.machineOf(logic);
+    if (machine === null) {
+      if ('historyValue' in given)
+        throw new Misfit(path, `it belongs to a machine, and "${actor.src}" is none`);
+      return part;
+    }
+    const { value, children, historyValue } = parse(MACHINE, given, path);
+    const resolved = resolveState(machine, value, part);
+    xstate.setLogic(actor, logic, { ...resolved, historyValue: resolveHistory(machine, historyValue, path) });
+    for (const event of xstate.listAfters(resolved)) part.unlisted.add(event);
+    const invokes = isRunning ? listActive(actor).flatMap(({ invoke }) => invoke) : [];
+    for (const [id, child] of Object.entries(children))
+      this.#addChild(
+        part,
+        id,
+        child,
+        invokes.find((invoke) => invoke.id === id),
+      );
+    const awaited = invokes.find(({ id, onDone }) => onDone !== undefined && !part.children.has(id));
+    if (awaited !== undefined)
+      throw new Misfit(
+        [...path, 'children', awaited.id],
+        `the state waits for this child; add it, such as {"src": "${awaited.src}", "snapshot": {"status": "active", "input": …}}`,
+      );
+    return part;
+  }
+
+  #addChild(
+    parent: Part,
+    id: string,
+    given: unknown,
+    invoke: AnyStateNode['invoke'][number] | undefined,
+  ): void {
+    const live = this.#live;
+    const path = [...parent.path, 'children', id];
+    const { snapshot, src, systemId, syncSnapshot } = parse(CHILD, given, path);
+    const logic = live.types.findLogic(xstate.machineOf(parent.logic) as AnyStateMachine, src);
+    if (logic === undefined) throw new Misfit([...path, 'src'], `setup({ actors }) lacks "${src}"`);
+    if (invoke !== undefined && invoke.src !== src)
+      throw new Misfit(
+        [...path, 'src'],
+        `it is "${src}", but the state invokes "${invoke.src}" under this id`,
+      );
+    const actor = xstate.createChild(parent.actor, undefined, { id, src });
+    live.adopt(actor, logic);
+    live.spawned = Math.max(live.spawned, numberOf(id) ?? 0);
+    const part = this.#add(actor, logic, snapshot, [...path, 'snapshot'], parent);
+    parent.children.set(id, part);
+    if (!part.isRunning) return;
+    if (invoke === undefined && src.startsWith(xstate.INLINE_INVOKE))
+      throw new Misfit(path, 'no active state invokes this child; remove it, or correct the state value');
+    const registered = invoke === undefined ? (systemId ?? undefined) : invoke.systemId;
+    if (registered !== undefined && this.#systemIds.has(registered))
+      throw new Misfit([...path, 'systemId'], `another actor has the systemId "${registered}"`);
+    this.#systemIds.add(registered);
+    xstate.link(
+      actor,
+      registered,
+      invoke === undefined ? syncSnapshot === true : invoke.onSnapshot !== undefined,
+    );
+  }
+
+  #fill(part: Part): void {
+    const { actor, logic, persisted, path } = part;
+    const status = persisted.status === 'active' && !part.isRunning ? 'stopped' : persisted.status;
+    if (xstate.machineOf(logic) === null) {
+      const data = this.#reviveRefs(part, { ...persisted, status }, path);
+      return xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data));
+    }
+    const { context, output, error } = persisted;
+    const data = this.#reviveRefs(part, { context, output, error }, path);
+    const children = {};
+    for (const [id, child] of part.children) define(children, id, child.actor);
+    xstate.setLogic(actor, logic, { ...xstate.snapshotOf(actor), ...data, status, children });
+  }
+
+  #reviveRefs<T>(holder: Part, value: T, path: Path): T {
+    return replaceObjects(value, (one) => {
+      if (!('xstate$$type' in one) || !v.is(REF, one)) return one;
+      const ref = this.#findRef(holder, one);
+      if (ref !== undefined) return ref;
+      throw new Misfit(
+        [...path, ...findPath(value, one)],
+        `no single actor of the snapshot has the id "${one.id}"; replace this ref with null, or set its id to the TYPE/ID of a durable actor`,
+      );
+    });
+  }
+
+  /** An id is unique only among siblings, so the nearest actor with that id is meant. */
+  #findRef(holder: Part, { id, child }: v.InferOutput<typeof REF>): object | undefined {
+    const live = this.#live;
+    for (let scope: Part | null = holder; scope !== null; scope = scope.parent)
+      if (scope.children.has(id)) return scope.children.get(id)?.actor;
+    if (id === this.#rootId) return live.root;
+    const [first, second] = this.#parts.filter(({ actor }) => actor.id === id);
+    if (first !== undefined) return second === undefined ? first.actor : undefined;
+    const name = live.types.resolveAddress(id);
+    if (name !== null) return live.refOf(child === undefined ? [name] : [name, child]);
+    if (holder.parent === null || this.#rootId !== undefined || !this.#mayBeRoot(id)) return undefined;
+    this.#rootId = id;
+    return live.root;
+  }
+
+  /** A snapshot lacks the id of its root. If XState has generated that id, it is lower than those of all children. */
+  #mayBeRoot(id: string): boolean {
+    const number = numberOf(id);
+    if (number === undefined) return splitName(this.#live.name).includes(id);
+    return this.#parts.every(({ actor }) => number < (numberOf(actor.id) ?? Number.POSITIVE_INFINITY));
+  }
+
+  #setTimer(root: Part, timer: v.InferOutput<typeof TIMER>, path: Path): void {
+    const live = this.#live;
+    const sender = timer.child.reduce<Part | undefined>((part, id) => part?.children.get(id), root);
+    if (!sender?.isRunning)
+      throw new Misfit([...path, 'child'], `no actor runs at ${JSON.stringify(timer.child)}`);
+    const { actor } = sender;
+    const given = this.#reviveRefs(sender, { event: timer.event, to: timer.to }, path);
+    const event = typeof given.event === 'string' ? { type: given.event } : given.event;
+    const target = (given.to ?? actor) as Actor;
+    if (timer.to !== undefined) parse(REF, timer.to, [...path, 'to']);
+    const isAfter = event.type.startsWith('xstate.');
+    const machine = xstate.machineOf(target.logic);
+    if (isAfter) {
+      if (target !== actor || !sender.unlisted.delete(event.type))
+        throw new Misfit(
+          [...path, 'event'],
+          `it is "${event.type}"; the active timers without a deadline are ${JSON.stringify([...sender.unlisted])}`,
+        );
+    } else if (machine !== null && !knowsEvent(machine, event.type))
+      throw new Misfit([...path, 'event'], `the machine ${machine.id} does not know ${event.type}`);
+    if (timer.due !== null) live.scheduleAt(actor, target, event, timer.due, isAfter ? event.type : timer.id);
+  }
+}
+
+function parse<Schema extends v.GenericSchema>(
+  schema: Schema,
+  value: unknown,
+  path: Path,
+): v.InferOutput<Schema> {
+  const result = v.safeParse(schema, value, { abortEarly: true });
+  if (result.success) return result.output;
+  const [{ path: inner = [], message, input }] = result.issues;
+  throw new Misfit(
+    [...path, ...inner.map(({ key }) => key as string)],
+    input === undefined ? 'it is missing' : message,
+  );
+}
+
+function resolveState(machine: AnyStateMachine, value: unknown, { path, persisted }: Part): Snapshot {
+  let resolved: Snapshot;
+  try {
+    resolved = xstate.resolveValue(machine, checkValue(machine.root, value)) as unknown as Snapshot;
+  } catch (error) {
+    throw new Misfit([...path, 'value'], describeError(error));
+  }
+  if (['active', 'done'].includes(persisted.status) && persisted.status !== resolved.status)
+    throw new Misfit(
+      [...path, 'status'],
+      `it is "${persisted.status}", but in this state the machine is "${resolved.status}"`,
+    );
+  return resolved;
+}
+
+function resolveHistory(
+  machine: AnyStateMachine,
+  given: v.InferOutput<typeof MACHINE>['historyValue'],
+  above: Path,
+): object {
+  const entries = Object.entries(given).map(([id, states]) => {
+    const path = [...above, 'historyValue', id];
+    const history = xstate.stateById(machine, id);
+    if (history?.type !== 'history')
+      throw new Misfit(path, `the machine ${machine.id} has no such history state`);
+    const isWithin = (node?: AnyStateNode): boolean =>
+      node !== undefined && (node.parent === history.parent || isWithin(node.parent));
+    const nodes = states.map((state, position) => {
+      const node = xstate.stateById(machine, state.id);
+      if (isWithin(node) && node?.type !== 'history') return node;
+      throw new Misfit([...path, position], `${history.parent?.id} has no state "${state.id}"`);
+    });
+    return [id, nodes];
+  });
+  return Object.fromEntries(entries);
+}
+
+function listActive(actor: Actor): readonly AnyStateNode[] {
+  return xstate.activeNodes(xstate.snapshotOf(actor));
+}
+
+function numberOf(id: string): number | undefined {
+  const digits = GENERATED_ID.exec(id)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** Returns the field names that lead from `root` to `target`. The path is empty if only a map or a set leads there. */
+function findPath(root: unknown, target: object): Path {
+  const paths = new Map<unknown, Path>([[root, []]]);
+  for (const [value, path] of paths) {
+    if (value === target) return path;
+    for (const [name, field] of Object.entries(value as object))
+      if (Object(field) === field && !paths.has(field)) paths.set(field, [...path, name]);
+  }
+  return [];
+}
