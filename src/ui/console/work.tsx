@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
 import { counted } from '../../util/format.ts';
 import { Fields } from '../inspect/page/context.tsx';
@@ -59,15 +60,41 @@ export function UndeliveredEvents({
   );
 }
 
+/** Selects the work that contains a text. Failing invocations and running children come first, as lists are cut off. */
+function selectWork({ timers, invocations, children }: Actor, text: string) {
+  const matches = (...parts: readonly unknown[]) =>
+    parts.join(' ').toLowerCase().includes(text.trim().toLowerCase());
+  return {
+    timers: timers.filter(({ event, child }) => matches(event, child)),
+    invocations: invocations
+      .filter(({ id, src, error }) => matches(id, src, error))
+      .sort((a, b) => Number(a.error === null) - Number(b.error === null)),
+    children: children
+      .filter(({ id, parent, value }) => matches(id, parent, statesText(value)))
+      .sort((a, b) => Number(a.ended) - Number(b.ended)),
+  };
+}
+
 /** The timers, the invocations and the child machines of an actor. */
 export function Work({ path, actor }: { readonly path: string; readonly actor: Actor }) {
-  const { timers, invocations, children, status } = actor;
+  const [filter, setFilter] = useState('');
+  const { timers, invocations, children } = selectWork(actor, filter);
+  const isCut = [timers, invocations, children].some(({ length }) => length > MAX_SHOWN);
   const action = useAction();
   const number = ({ length }: readonly unknown[]) => (
     <span class="quiet">{length > MAX_SHOWN ? `the first ${MAX_SHOWN} of ${length}` : length || 'none'}</span>
   );
   return (
     <div class="sheet work">
+      {isCut || filter !== '' ? (
+        <input
+          type="search"
+          aria-label="filter timers, invocations and children"
+          placeholder="filter by id, state or error"
+          value={filter}
+          onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+        />
+      ) : null}
       <Sheet title="Timers" tools={number(timers)}>
         <Problem text={action.problem} />
         <ul>
@@ -81,7 +108,7 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
               </span>
               <button
                 type="button"
-                disabled={action.isBusy || status !== 'active'}
+                disabled={action.isBusy || actor.status !== 'active'}
                 onClick={() => action.run(() => change('POST', `${path}/fire`, { timer: key }))}
               >
                 Fire now
