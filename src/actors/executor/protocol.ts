@@ -100,7 +100,7 @@ export type Command =
   | { readonly type: 'discard'; readonly step: number }
   | { readonly type: 'start'; readonly attempt: AttemptOrder }
   | { readonly type: 'stop'; readonly id: number }
-  /** Calls `show`, `validate` or a function of `RunnerHost.calls`. The executor answers with a `return` report. */
+  /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor answers with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 
 /** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */

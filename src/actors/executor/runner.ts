@@ -9,12 +9,12 @@ import { describeError, plainText } from '../model/values.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { createIdleContext, type StepContext } from '../step/live-actor.ts';
 import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
-import { type Cause, type Fault, formatName, show, step } from '../step/step.ts';
+import { type Cause, type Fault, formatName, step } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { Attempts } from './attempts.ts';
+import { type ActorCalls, createActorCalls } from './calls.ts';
 import type { RunnerHost } from './ports.ts';
-import type { Command, JobCause, Report, ShowCall, StepOrder, StepReport, Turn } from './protocol.ts';
-import { type ValidateCall, validateField } from './validation.ts';
+import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
 const TURN_MS = 10;
@@ -215,10 +215,8 @@ export class Runner {
 
   #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
     const { sandbox, calls, types, wallMs } = this.#host;
-    const showActor = ({ name, row }: ShowCall) =>
-      show(types, name, row, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
-    const validate = (call: ValidateCall) => validateField(types, call);
-    const called = method === 'show' ? showActor : method === 'validate' ? validate : calls?.[method];
+    const own = createActorCalls(types, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
+    const called = own[method as keyof ActorCalls] ?? calls?.[method];
     const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
     const fail = (error: unknown) => this.#report({ type: 'return', id, failure: describeError(error) });
     let value: unknown;

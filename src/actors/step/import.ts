@@ -64,7 +64,7 @@ class Misfit extends Unstorable {
 
 /** Gives a new in-memory actor the state in `body`. No action runs, unless the caller lets open promises fail. */
 export function importActor(live: LiveActor, body: unknown): void {
-  const failing = new Importer(live).build(body);
+  const failing = live.runAs('runtime', () => new Importer(live).build(body));
   for (const promise of failing) {
     const error = new Error(`the promise "${promise.id}" was open when its actor was imported`);
     const event = { type: xstate.REJECTED, data: Object.assign(error, { name: 'ImportError' }) };

@@ -1,17 +1,12 @@
 import type { IncomingMessage } from 'node:http';
+import type { ActorCalls } from '../../actors/executor/calls.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
-import type { Returned, ShowCall } from '../../actors/executor/protocol.ts';
-import type { ValidateCall, Validation } from '../../actors/executor/validation.ts';
-import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
+import type { Returned } from '../../actors/executor/protocol.ts';
+import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { unavailable } from '../../actors/model/errors.ts';
-import { splitName } from '../../actors/model/record.ts';
-import { exportActor } from '../../actors/step/export.ts';
-import { checkImport } from '../../actors/step/import.ts';
-import { createIdleContext, LiveActor } from '../../actors/step/live-actor.ts';
-import { wallMs } from '../../host/clock.ts';
 import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from './authorization.ts';
 
-/** The calls through which the HTTP server runs user code in the executor: schemas, snapshots and the `authorize` hook. */
+/** The calls through which the HTTP server runs user code in the executor: schemas and the `authorize` hook. */
 
 /** The fields of an HTTP request that the `authorize` hook gets in the executor. Equal `id`s share one object. */
 type RequestCopy = Pick<IncomingMessage, 'method' | 'url'> & {
@@ -28,18 +23,13 @@ type HookProgress =
 const MAX_REQUESTS = 1000;
 
 export function createServerCalls(types: ActorTypes) {
-  const begin = (name: string) =>
-    new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, createIdleContext(wallMs()));
   return {
-    checkImport: ({ name, text }: { readonly name: string; readonly text: string }) =>
-      checkImport(begin(name), types.codec.decode(text)),
-    exportActor: ({ name, row }: ShowCall) => exportActor(begin(name), row),
     describeSchemas: async () => (await import('./json-schemas.ts')).describeSchemas(types),
     ...createHookCalls(types),
   };
 }
 
-type ServerCalls = ReturnType<typeof createServerCalls> & { validate(call: ValidateCall): Validation };
+type ServerCalls = ReturnType<typeof createServerCalls> & ActorCalls;
 
 /**
  * Calls a function in the executor.

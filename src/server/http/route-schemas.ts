@@ -242,7 +242,7 @@ export const OPERATIONS: Operations = {
   'PUT /actors/:type/*': [
     {
       id: 'createActor',
-      summary: "Create an actor from an input, or from XState's persisted snapshot",
+      summary: "Creates an actor from an input, or from XState's persisted snapshot",
       headers: CHANGE,
       body: fields({}, { input: ANY, ...IMPORT_FIELDS }),
       answer: named('Step'),
@@ -292,7 +292,7 @@ export const OPERATIONS: Operations = {
   'POST /actors': [
     {
       id: 'watchActors',
-      summary: 'Sends the later snapshots of many actors',
+      summary: 'Streams the snapshots of several actors',
       body: fields({
         actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR, serial: INDEX, base: INDEX })),
       }),
