@@ -1,4 +1,4 @@
-// npm run bench:peers: keys beside etcd, and actors beside XState with a PostgreSQL row per actor.
+// npm run bench:peers: keys beside etcd, actors beside XState with a PostgreSQL row per actor, and workflows beside DBOS.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,6 +27,8 @@ targets. The exit code is 1 if a request or a part has failed.
                      each step rewrites. The last two have a fifth of the actors
   contexts-row       the same for the row per actor
   contexts-postgres  the same on one worker
+  workflows          sequences and fan-outs on one worker. Rates count their calls, and latencies whole workflows
+  dbos               the same on DBOS, which is installed from the npm registry
   uncached           20 times as many actors of 2 kB on 3 nodes
   workers            a machine that computes 1 ms per event, on one worker and on two
   failover           how long writes stop after a kill -9 of the leader

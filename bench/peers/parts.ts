@@ -8,8 +8,8 @@ import { etcdReaders, etcdWriters, leaseRenewers, valuesOfEtcd, watchedWriters }
 import { measureOutages } from './failover.ts';
 import { closedLoop, openLoop } from './load.ts';
 import type { HttpRequest } from './sockets.ts';
-import type { Cluster, System } from './systems.ts';
-import { type LoadRow, type Row, WHAT } from './tables.ts';
+import { type Cluster, fetchJson, type System } from './systems.ts';
+import { type LoadRow, type Row, WHAT, WORKFLOWS } from './tables.ts';
 import {
   CLIENTS,
   type Clients,
@@ -40,6 +40,8 @@ type How = {
   /** The warm-up creates all of these. */
   readonly creates?: Counters;
   readonly rate?: number;
+  /** How many operations each call of a client counts for. Latencies remain those of a whole call. */
+  readonly weight?: number;
 };
 
 /** Measures the rows of one part. */
@@ -61,7 +63,7 @@ export class Bench {
     opening: Clients | Promise<Clients>,
     how: How = {},
   ): Promise<void> {
-    const { creates, rate, warmUp = creates === undefined ? 'sockets' : 'processes' } = how;
+    const { creates, rate, weight = 1, warmUp = creates === undefined ? 'sockets' : 'processes' } = how;
     const { calls, close } = await opening;
     const run = (forMs: number, least?: number) =>
       rate === undefined ? closedLoop(calls, forMs, least) : openLoop(calls, forMs, rate);
@@ -70,7 +72,8 @@ export class Bench {
       const early = await run(this.settings.forMs * WARM_UP[warmUp], creates?.names.length);
       progress(`${name}, ${what}`);
       const [before, ownBefore] = [this.system.cpuMs(), cpuUs()];
-      const { answered, failed, ...speed } = await run(this.settings.forMs);
+      const { answered: answers, failed, ...speed } = await run(this.settings.forMs);
+      const answered = answers * weight;
       const [after, ownAfter] = [this.system.cpuMs(), cpuUs()];
       const nodesUs = ((after.nodes - before.nodes) * 1000) / answered;
       const databaseUs =
@@ -80,6 +83,7 @@ export class Bench {
         system: name,
         what,
         ...speed,
+        perSecond: speed.perSecond * weight,
         serversUs: nodesUs + (databaseUs ?? 0),
         databaseUs,
         loadUs: (ownAfter - ownBefore) / answered,
@@ -261,6 +265,38 @@ async function workers(bench: Bench): Promise<void> {
   bench.check(counters.problemWith(await valuesOfActors(urls[0] as string, counters, 'busy')));
 }
 
+/** Runs one workflow from its start to its result. */
+type RunWorkflow = (type: string, id: string, size: number) => Promise<{ readonly output: number }>;
+
+async function workflowRows(bench: Bench, name: string, run: RunWorkflow): Promise<void> {
+  let begun = 0;
+  for (const { what, type, size, clients } of WORKFLOWS) {
+    let problem: string | null = null;
+    const call = async () => {
+      const { output } = await run(type, `w${begun++}`, size);
+      if (output !== (size * (size - 1)) / 2)
+        problem = `a workflow of ${size} calls has the output ${output}`;
+      return true;
+    };
+    const how = { weight: size, warmUp: begun === 0 ? 'processes' : 'sockets' } as const;
+    await bench.measure(name, what, { calls: Array(clients).fill(call), close() {} }, how);
+    bench.check(problem);
+  }
+}
+
+async function workflows(bench: Bench): Promise<void> {
+  const url = await bench.system.worker();
+  await workflowRows(bench, WHAT.oneWorker, async (type, id, size) => {
+    await fetchJson(`${url}/actors/${type}/${id}`, { input: { size } }, 'PUT');
+    return fetchJson(`${url}/actors/${type}/${id}?wait=60s`);
+  });
+}
+
+async function dbos(bench: Bench): Promise<void> {
+  const url = await bench.system.dbos();
+  await workflowRows(bench, WHAT.dbos, (type, id, size) => fetchJson(url, { type, id, size }));
+}
+
 async function failover(bench: Bench, system: string, cluster: Cluster, put: HttpRequest): Promise<void> {
   const { kills, seed } = bench.settings;
   const outages = await measureOutages(cluster, put, kills, new Prng(seed));
@@ -306,6 +342,8 @@ export const PARTS = {
   'contexts-3': { run: contextsOnNodes },
   'contexts-row': { needs: 'PostgreSQL', run: contextsInRows },
   'contexts-postgres': { needs: 'PostgreSQL', run: contextsOnPostgres },
+  workflows: { needs: 'PostgreSQL', run: workflows },
+  dbos: { needs: 'PostgreSQL', run: dbos },
   uncached: { run: uncached },
   workers: { needs: 'PostgreSQL', run: workers },
   failover: { run: async (bench) => failover(bench, WHAT.keys, await bench.system.actorum(3, 'keys'), PUT) },

@@ -1,8 +1,17 @@
 // The servers of npm run bench:peers, all with their default settings. It reads /proc, so it needs Linux.
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
@@ -14,12 +23,16 @@ import { familyCpuMsOf } from '../cpu.ts';
 
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 export const PROGRAM = pathOf('../../dist/actorum.js');
-const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts'].flatMap((file) => ['--actors', pathOf(file)]);
+const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts', 'workflows.ts'].flatMap((file) => [
+  '--actors',
+  pathOf(file),
+]);
+const DBOS = '@dbos-inc/dbos-sdk@5.3.0';
 const PATIENCE_MS = 60_000;
 
-/** GET, or POST if there is a body. @throws Error unless the answer is 2xx */
-export async function fetchJson<T>(url: string, body?: object): Promise<T> {
-  const response = await fetch(url, body && { method: 'POST', body: JSON.stringify(body) });
+/** GET, unless there is a body. @throws Error unless the answer is 2xx */
+export async function fetchJson<T>(url: string, body?: object, method = 'POST'): Promise<T> {
+  const response = await fetch(url, body && { method, body: JSON.stringify(body) });
   if (!response.ok) throw new Error(`${url} has answered ${response.status}: ${await response.text()}`);
   return (await response.json()) as T;
 }
@@ -97,10 +110,20 @@ export class System {
 
   /** Starts the application of row-per-actor.ts. @returns its URL */
   async rowPerActor(): Promise<string> {
+    return this.#startApplication(await bundleOf('peers/row-per-actor.ts', this.#dir));
+  }
+
+  /** Installs DBOS from the registry, and starts the application of dbos.mjs. @returns its URL */
+  dbos(): Promise<string> {
+    execFileSync('npm', ['install', '--silent', '--ignore-scripts', '--prefix', this.#dir, DBOS]);
+    copyFileSync(pathOf('dbos.mjs'), join(this.#dir, 'dbos.mjs'));
+    return this.#startApplication(join(this.#dir, 'dbos.mjs'));
+  }
+
+  async #startApplication(file: string): Promise<string> {
     const database = (await this.#postgres()).urlOf('admin');
-    const bundle = await bundleOf('peers/row-per-actor.ts', this.#dir);
     const [{ http }] = (await planMembers(1)) as [Member];
-    const args = [bundle, new URL(`http://${http}`).port, database];
+    const args = [file, new URL(`http://${http}`).port, database];
     const { url, start } = this.#server('node', args, http, '/ready');
     await start();
     return url;

@@ -10,6 +10,7 @@ export const WHAT = {
   oneWorker: 'actors, PostgreSQL, 1 worker',
   twoWorkers: 'actors, PostgreSQL, 2 workers',
   rowPerActor: 'XState, a row per actor',
+  dbos: 'DBOS',
 
   sockets: '64 sockets',
   oneSocket: 'one socket',
@@ -26,6 +27,16 @@ export const WHAT = {
   rewritten: '2 kB, all rewritten',
   uncached: '2 kB, beyond the cache',
 } as const;
+
+/** The workflows of workflows.ts. `target` is the ratio of calls per second to DBOS. */
+export const WORKFLOWS = [
+  { what: '5 calls in sequence, 64 clients', type: 'sequence', size: 5, clients: 64, target: 1.4 },
+  { what: '1,000 calls in sequence', type: 'sequence', size: 1000, clients: 1, target: 0.25 },
+  { what: '100 promises at once', type: 'promises', size: 100, clients: 1, target: 1 },
+  { what: '1,000 promises at once', type: 'promises', size: 1000, clients: 1, target: 0.5 },
+  { what: '100 child machines', type: 'children', size: 100, clients: 1, target: 1.5 },
+  { what: '1,000 child machines', type: 'children', size: 1000, clients: 1, target: 1 },
+] as const;
 
 type Figures = {
   readonly perSecond: number;
@@ -84,6 +95,16 @@ export function ratiosOf(rows: readonly Row[]): RatioRow[] {
     ],
     ['their p99 at the fixed rate', 'p99Ms', ...beside(WHAT.oneWorker, WHAT.mediumAtRate), 4],
     ['two workers at 1 ms per event, beside one', 'perSecond', twoBusy, oneBusy, 1.5],
+    ...WORKFLOWS.map(
+      ({ what, target }) =>
+        [
+          `${what}, beside DBOS`,
+          'perSecond',
+          find(WHAT.oneWorker, what),
+          find(WHAT.dbos, what),
+          target,
+        ] as const,
+    ),
   ] as const;
   return targets.flatMap(([what, figure, ours, theirs, target]) => {
     if (ours === undefined || theirs === undefined) return [];
