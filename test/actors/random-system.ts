@@ -50,9 +50,18 @@ export const VALUES: readonly (() => unknown)[] = [
   },
 ];
 
-/** The same tape gives the same machine. */
-export function randomSystem(x: typeof XState, tape: Tape, world: World, depth = 0): XState.AnyStateMachine {
-  const children = depth < 2 ? tape.list(2, () => randomSystem(x, tape, world, depth + 1)) : [];
+/**
+ * The same tape gives the same machine.
+ * @param widths how many further children the machines of each depth spawn when they start
+ */
+export function randomSystem(
+  x: typeof XState,
+  tape: Tape,
+  world: World,
+  widths: readonly number[] = [],
+  depth = 0,
+): XState.AnyStateMachine {
+  const children = depth < 2 ? tape.list(2, () => randomSystem(x, tape, world, widths, depth + 1)) : [];
   const actors: Any = {
     ...workers(x, world),
     ...Object.fromEntries(children.map((one, i) => [`machine${i}`, one])),
@@ -189,6 +198,20 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
     };
   };
   const targets = [...names, ...names, ...(depth > 0 || tape.chance(1, 4) ? ['end'] : [])];
+  const width = widths[depth] ?? 0;
+  const wide = width > 0 && {
+    entry: Array.from({ length: width }, (_, i) =>
+      x.spawnChild(tape.pick(sources) as never, { id: `w${i}`, input: input() } as never),
+    ),
+    on: {
+      'xstate.error.actor.*': { actions: count },
+      'xstate.done.actor.*': { actions: count },
+      C: {
+        actions: [count, toRef(({ self, context }) => self._snapshot?.children?.[`w${context.n % width}`])],
+      },
+      D: { actions: [count, x.stopChild(({ context }: Any) => `w${context.n % width}`)] },
+    },
+  };
   return x.setup({ actors }).createMachine({
     id: `m${depth}`,
     meta: { classes: { Point } },
@@ -201,6 +224,7 @@ export function randomSystem(x: typeof XState, tape: Tape, world: World, depth =
       list: [],
     }),
     output: ({ context }: Any) => ({ n: context.n, at: new Date(context.n) }),
+    ...wide,
     initial: 's0',
     states: { ...Object.fromEntries(names.map((name) => [name, state(0, targets)])), end: { type: 'final' } },
   } as Any);

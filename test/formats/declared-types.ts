@@ -3,6 +3,7 @@ import { type Node, Project, type Type, ts } from 'ts-morph';
 /** The types of stored data and of messages, by the files that declare them. */
 const ROOTS: { readonly [files: string]: RegExp } = {
   'machines/maelstrom/events.ts': /^NodeMessage$/,
+  'src/actors/model/details.ts': /^EncodedChild$/,
   'src/actors/model/record.ts': /^Details$/,
   'src/actors/owner/ports.ts': /^ProgressEvent$/,
   'src/protocol/backup.ts': /^BackupRecord$/,

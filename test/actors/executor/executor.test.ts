@@ -316,7 +316,7 @@ describe('actors take turns', () => {
     });
     for (let count = 0; count < 5000; count += 1) runner.reportStray('t/a', 'unhandled rejection');
     const create = { id: 1, cause: { type: 'create' }, token: '', startByMs: 0, fault: null } as const;
-    const turn = { name: 't/b', epoch: 'e1', row: null, steps: [create] };
+    const turn = { name: 't/b', epoch: 'e1', row: null, isInvoking: false, steps: [create] };
     runner.receive([{ type: 'run', turns: [turn], showsEvents: false }]);
 
     const [first = []] = messages;

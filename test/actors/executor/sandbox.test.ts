@@ -108,3 +108,16 @@ it('interrupts a step with its stack, and does not count the time at a breakpoin
     await attached.terminate()`;
   expect(run(false, code)).toEqual([0, 'null true\n']);
 });
+
+it('does not count loading and saving against the deadline of a step', () => {
+  const code = `
+    const live = new LiveActor({ environment: { runsActions: true } }, {}, 't/a', { chargeTo: sandbox.chargeTo });
+    const step = (run) => sandbox.limit(() => sandbox.as(task, run));
+    step(() => { for (;;); });
+    const { stack } = step(() => {
+      live.runAs('runtime', () => { for (const end = Date.now() + 800; Date.now() < end; ); });
+      (function action() { for (;;); })();
+    });
+    console.log(stack.includes('at action'))`;
+  expect(run(false, code)).toEqual([0, 'true\n']);
+});

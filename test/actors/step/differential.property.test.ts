@@ -15,7 +15,7 @@ import { EVENTS, randomSystem, VALUES, World } from '../random-system.ts';
 
 /**
  * Gives the same events, times and results to a stock XState actor and to a durable one. The durable one is stored and
- * loaded between any two steps, and often gets a new owner. `SEED=17 npx vitest run test/actors/differential` runs one seed.
+ * loaded between any two steps, and often gets a new owner. `SEED=17 npx vitest run actors/step/differential` runs one seed.
  */
 
 const NAME = 'm0/a';
@@ -65,12 +65,20 @@ const WITH_PLANTED_BUGS = [17, 26];
 
 const firstSeeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
 
-/** Returns the number of comparisons. */
-async function compare(x: typeof newest, seed: number): Promise<number> {
+/**
+ * Returns the number of comparisons.
+ * @param restarts the chance of a new owner after each step
+ */
+async function compare(
+  x: typeof newest,
+  seed: number,
+  restarts = 0.3,
+  widths: readonly number[] = [],
+): Promise<number> {
   const prng = new Prng(seed);
   const bytes = Uint8Array.from({ length: 8000 }, () => prng.below(256));
   const [stockWorld, world] = [new World(), new World()];
-  const owner = new MemoryOwner([randomSystem(x, new Tape(bytes), world)]);
+  const owner = new MemoryOwner([randomSystem(x, new Tape(bytes), world, widths)]);
   let timers: { dueMs: number; fire: () => void }[] = [];
   const clock = {
     setTimeout: (fire: () => void, ms: number) => timers[timers.push({ dueMs: owner.wallMs + ms, fire }) - 1],
@@ -79,7 +87,10 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
     },
   };
   let events = 0;
-  const stock = x.createActor(randomSystem(x, new Tape(bytes), stockWorld), { input: { id: 'a' }, clock });
+  const stock = x.createActor(randomSystem(x, new Tape(bytes), stockWorld, widths), {
+    input: { id: 'a' },
+    clock,
+  });
   const system = stock.system as unknown as {
     _relay(source: Ref, target: Ref, event: newest.EventObject): void;
   };
@@ -151,7 +162,7 @@ async function compare(x: typeof newest, seed: number): Promise<number> {
       ).toContain(' fails on ');
       return move;
     }
-    if (prng.chance(0.3)) await owner.restart();
+    if (prng.chance(restarts)) await owner.restart();
     const live = new LiveActor(owner.types, owner.types.get('m0') as ActorType, NAME, STILL);
     expect(owner.rows.has(NAME), `${where}: ${owner.notices}`).toBe(true);
     load(live, owner.rows.get(NAME)?.[1] as never);
@@ -185,6 +196,24 @@ it.each([
     let compared = 0;
     for (const seed of seeds) compared += await compare(x, seed);
     expect(compared).toBeGreaterThan(SEED === undefined ? 8 * seeds.length : 0);
+  },
+  120_000 * MORE,
+);
+
+it.each([
+  ['newest', newest],
+  ['oldest', oldest as unknown as typeof newest],
+])(
+  'wide and nested children equal those of the %s XState, with and without a restart after each step',
+  async (_, x) => {
+    const { SEED } = process.env;
+    let compared = 0;
+    for (const seed of SEED === undefined ? firstSeeds(SOAK ? 8 * MORE : 2) : [Number(SEED)]) {
+      const steady = await compare(x, seed, 0, [20, 3]);
+      expect(await compare(x, seed, 1, [20, 3]), `seed ${seed}`).toBe(steady);
+      compared += steady;
+    }
+    expect(compared).toBeGreaterThan(SEED === undefined ? 15 : 0);
   },
   120_000 * MORE,
 );
