@@ -15,7 +15,7 @@ export type Child = {
   id: string | undefined;
   target: number | null;
   body: number;
-  input: number;
+  input: number | null;
 };
 export type State = { uid: number; name: string; afters: After[]; children: Child[] };
 export type Code = {
@@ -155,7 +155,10 @@ export function buildMachine(
     const states = { calling: { invoke: { src, onDone: 'end' } }, end: { type: 'final' } } as const;
     return createMachine({ initial: 'calling', states });
   };
-  const optionsOf = ({ uid, id, input }: Child) => ({ ...(id && { id }), input: { uid, input } });
+  const optionsOf = ({ uid, id, input }: Child) => ({
+    ...(id && { id }),
+    ...(input !== null && { input: { uid, input } }),
+  });
   const configOf = ({ afters, children }: State) => ({
     entry: children
       .filter(({ form }) => form === 'spawned')

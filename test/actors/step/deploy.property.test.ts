@@ -108,6 +108,10 @@ class Run {
   /** Deploys builds of one source. Nothing may wait, stop or change its meaning. */
   async rebuild(): Promise<void> {
     const [prng, owner] = [this.#prng, this.#owner];
+    // Only their functions tell these children apart.
+    for (const child of this.#code.states.flatMap(({ children }) => children))
+      Object.assign(child, { input: null, target: null, id: undefined });
+    await owner.restart(this.#build(this.#code), sender);
     for (const [at, name] of NAMES.entries())
       await owner.send(name, { type: `TO_${this.#code.states[at]?.uid}` });
     const listRunning = () =>
