@@ -4,12 +4,20 @@ import { writePage } from './pages.mjs';
 /** A term and its description, which may continue on further indented lines. */
 const ENTRY = /^ {2}(\S.*?) {2,}(\S.*(?:\n {4,}.*)*)/gm;
 
+/** Quoted commands, options and URLs, or else a character that Markdown would interpret. */
+const CODE_OR_SYMBOL = /"((?:npx )?actorum\s[^"]*)"|((?<![\w-])--[a-z][\w-]*|\w+:\/\/[^\s;,)]+)|[<|*_{[]/g;
+
 function renderText(text) {
-  return text
-    .replace(/\s+/g, ' ')
-    .replace(/[<|*_{[]/g, '\\$&')
-    .replace(/(?<![\w-])--[a-z][\w-]*|\w+:\/\/[^\s;,)]+/g, '`$&`')
-    .replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${path.replace('README', 'index')})`);
+  return (
+    text
+      .replace(CODE_OR_SYMBOL, (symbol, command, word) =>
+        (command ?? word) ? `\`${command ?? word}\`` : `\\${symbol}`,
+      )
+      // A line that explains one value, such as "vv: …" or ":leader, …", stays on its own line.
+      .replace(/\n +(?=(?:[\w-]+, )*[\w-]*:)/g, '<br>')
+      .replace(/\s+/g, ' ')
+      .replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${path.replace('README', 'index')})`)
+  );
 }
 
 const renderCode = (text) => `\`\`\`text\n${text.replace(/^ {2}/gm, '')}\n\`\`\``;
