@@ -25,10 +25,14 @@ const KINDS: readonly (readonly [kind: string, of: abstract new (...args: never[
   ['Uint8Array', Uint8Array],
 ];
 
-function kindOf(value: unknown, isItem: boolean): string | undefined {
+function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
   if (typeof value === 'object') return KINDS.find(([, of]) => value instanceof of)?.[0];
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
-  return typeof value === 'bigint' ? 'BigInt' : value === undefined && isItem ? 'undefined' : undefined;
+  return typeof value === 'bigint'
+    ? 'BigInt'
+    : value === undefined && keepsUndefined
+      ? 'undefined'
+      : undefined;
 }
 
 /**
@@ -51,7 +55,8 @@ export function plainText(
     while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
     if (types !== undefined) {
       const original = this[name];
-      const kind = kindOf(original, Array.isArray(this));
+      // In a request, an undefined field counts as missing, as options and schemas expect.
+      const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
       if (kind !== undefined) types.push([kind, ...pathOf(name)]);
       else if (onLoss !== undefined && (original !== given || !isPlainKind(given)))
         onLoss(
@@ -69,7 +74,12 @@ export function plainText(
       given instanceof Map || given instanceof Set
         ? [...given]
         : given instanceof Error
-          ? { ...given, name: given.name, message: given.message, cause: given.cause }
+          ? {
+              ...given,
+              name: given.name,
+              message: given.message,
+              ...('cause' in given && { cause: given.cause }),
+            }
           : given;
     outer.push([given, written, name]);
     return written;
@@ -175,19 +185,26 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
         (parsed as Fields).$types = JSON.parse(path[0] as string);
         continue;
       }
-      let [holder, value]: [Fields | null, unknown] = [null, parsed];
-      for (const name of path) {
-        if (!(isPlain(value) || Array.isArray(value)) || !Object.hasOwn(value, name))
-          throw new Error('there is no such path');
-        holder = value as Fields;
-        value = holder[name];
+      const holder = path.slice(0, -1).reduce(readOwn, parsed);
+      const name = path.at(-1) as string;
+      if (kind === 'undefined' && onFault === undefined && isPlain(holder)) {
+        // JSON has left the field out. An assignment would not create one with the name `__proto__`.
+        Object.defineProperty(holder, name, { enumerable: true, writable: true, configurable: true });
+        continue;
       }
+      const value = readOwn(holder, name);
       if (onFault !== undefined && isCostly(kind, value))
         throw new Error('the value is too expensive to parse');
-      (holder as Fields)[path.at(-1) as string] = restored(kind, value);
+      (holder as Fields)[name] = restored(kind, value);
     } catch {
       onFault?.(entry);
     }
   }
   return parsed;
+}
+
+function readOwn(holder: unknown, name: string): unknown {
+  if ((isPlain(holder) || Array.isArray(holder)) && Object.hasOwn(holder, name))
+    return (holder as Fields)[name];
+  throw new Error('there is no such path');
 }

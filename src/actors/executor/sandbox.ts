@@ -8,6 +8,7 @@ import { runInThisContext } from 'node:vm';
 import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { builtModuleFile } from '../../host/package.ts';
+import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';
 import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
@@ -181,7 +182,9 @@ function isOwn(stack: string): boolean {
 
 /** Formats an error and its top stack frame as a single line. */
 function brief(error: unknown): string {
-  const lines = inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY }).split('\n');
+  const lines = hideCredentials(inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY })).split(
+    '\n',
+  );
   return lines
     .slice(0, 2)
     .map((line) => line.trim())

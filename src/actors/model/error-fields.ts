@@ -16,6 +16,8 @@ const SECRET_KEY = /(?:access|account|api|encryption|private|secret|signing|subs
 const SECRET_PARAMETER = /^(?:key|sig|.*signature)$/i;
 /** Matches the HTTP headers that are safe to store. All others are omitted, since they may hold credentials. */
 const HARMLESS_HEADER = /^(?:content-type|retry-after|.*request-?id)$/i;
+/** The fields in which database libraries keep the values of a failed query. Any of those may be a password. */
+const QUERY_VALUES = ['params', 'parameters', 'bindings', 'values', 'args'];
 const REQUEST_FIELDS = ['method', 'url'];
 const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'headers', 'body'];
 const MAX_LISTED = 20;
@@ -36,9 +38,14 @@ export function isRejection(value: object): boolean {
   return rejections.has(value);
 }
 
-/** Masks the credentials in a string. It recognizes URLs, forms, connection strings, JSON and HTTP headers. */
+/**
+ * Masks the credentials in a string. It recognizes URLs, forms, connection strings, JSON and HTTP headers, and the
+ * values of a query as Drizzle and PostgreSQL print them.
+ */
 export function hideCredentials(text: string): string {
   return text
+    .replace(/(\nparams: ).*?(?=\n {4}at |$)/gs, '$1***')
+    .replace(/(Failing row contains \().*?(?=\n {4}at |$)/gs, '$1***)')
     .replace(/(:\/\/[^\s/:@]{0,200}:)[^\s/@]{1,500}@/g, '$1***@')
     .replace(/\b(Bearer )[\w.~+/=-]{8,}/g, '$1***')
     .replace(/\b(Basic )(?![A-Z]?[a-z]+\b(?!=))[\w+/=]{6,}/g, '$1***')
@@ -209,6 +216,9 @@ class Selection {
 
 function isSecret(holder: object, name: string, value: unknown): boolean {
   if (value == null || typeof value === 'number' || typeof value === 'boolean') return false;
+  if (QUERY_VALUES.includes(name) && ('query' in holder || 'sql' in holder)) return true;
+  // MySQL drivers write the values into the statement.
+  if (name === 'sql') return 'sqlState' in holder;
   // Redis clients attach the failed command to the error. The arguments of AUTH and HELLO contain the password.
   if (name === 'args') return /^(?:auth|hello)$/i.test(String((holder as Fields).name));
   return isSecretName(name);

@@ -62,6 +62,8 @@ export type Split = {
 
 /** The prefix of an encoded value that has patches. It is followed by the JSON of `[plain, patches]`. */
 const RICH = '#';
+/** This key only tells `console.log` how to print an object, so it is not stored. Prisma adds it to extended rows. */
+const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 const ERRORS = {
   Error,
   AggregateError,
@@ -278,7 +280,7 @@ export class Codec {
     if ($class === undefined) return null;
     const given = this.#byName.get($class) as Class | CustomClass;
     if (typeof given !== 'function') return { $class, $data: given.encode(value as never) };
-    if (!isError(value) && Object.getOwnPropertySymbols(value).length > 0)
+    if (!isError(value) && hasSymbolData(value))
       return new Refused(`this ${$class} has a symbol as a key; give it encode and decode in meta.classes`);
     const names = Object.getOwnPropertyNames(value);
     const own = isError(value)
@@ -293,10 +295,9 @@ export class Codec {
     return { $class, $hidden, ...Object.fromEntries(fields) };
   }
 
-  /** Returns the entries of a thrown non-`Error` object, or of an object with an own `__proto__` key. Else false. */
+  /** Returns the entries of a thrown non-`Error` object, or of a plain one that devalue refuses. Else false. */
   #reduceEntries(value: object, refs?: Refs): readonly unknown[] | false {
-    if (!isRejection(value))
-      return isPlain(value) && Object.hasOwn(value, '__proto__') && Object.entries(value);
+    if (!isRejection(value)) return isPlain(value) && needsEntries(value) && Object.entries(value);
     const getters = ['status', 'statusText', 'url'].filter((name) => name in value);
     return this.#selectErrorFields(value, [...Object.keys(value), ...getters], refs);
   }
@@ -407,6 +408,14 @@ function explainRefusal(value: unknown): string {
 
 function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function needsEntries(value: object): boolean {
+  return Object.hasOwn(value, '__proto__') || (Object.hasOwn(value, INSPECT) && !hasSymbolData(value));
+}
+
+function hasSymbolData(value: object): boolean {
+  return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT);
 }
 
 function isBuffer(value: object): value is Buffer {

@@ -99,7 +99,7 @@ function describeEvent(
 ): StepResult['event'] {
   if (cause.type === 'import') return { type: 'actorum.import', state: codec.decode(cause.state) };
   if (cause.type === 'create')
-    return { type: 'xstate.init', input: cause.input === undefined ? undefined : codec.decode(cause.input) };
+    return { type: 'xstate.init', ...(cause.input !== undefined && { input: codec.decode(cause.input) }) };
   if (cause.type !== 'invocation' || (event?.type !== RESOLVED && event?.type !== REJECTED)) return event;
   const id = listInvocations(before, name).find(({ key }) => key === cause.from)?.id;
   return event.type === RESOLVED

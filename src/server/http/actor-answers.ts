@@ -98,7 +98,9 @@ const HIDDEN_ERROR = 'the actor is suspended';
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
   const all = revive(JSON.parse(text));
   const hasDetails = show.includes('details');
-  const shown = hasDetails ? { ...all } : Object.fromEntries(PUBLIC_FIELDS.map((name) => [name, all[name]]));
+  const shown = hasDetails
+    ? { ...all }
+    : Object.fromEntries(PUBLIC_FIELDS.filter((name) => name in all).map((name) => [name, all[name]]));
   const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
     isWhole ? event : { type: event.type };
   shown.context = revive(JSON.parse(context)).context;
@@ -116,7 +118,8 @@ function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
   // `withoutTypes` later removes these fields for clients that accept only plain JSON.
   const eventText = (event: { readonly type: string }, isWhole: boolean) =>
     richText(limitEvent(revive(event), isWhole));
-  return jsonObject(richText({ ...shown, event: undefined, emitted: undefined }), {
+  const { event: _, emitted: __, ...snapshot } = shown;
+  return jsonObject(richText(snapshot), {
     event: all.event && eventText(all.event, show.includes('events')),
     emitted:
       all.emitted && jsonList(all.emitted.map((one: never) => eventText(one, show.includes('emitted')))),

@@ -306,3 +306,27 @@ it('shows all values to clients as JSON', () => {
     at: '1970-01-01T00:00:00.000Z',
   });
 });
+
+it.each([
+  ['Drizzle', 'Failed query: insert\nparams: ann\nlee,hunter2', { query: 'insert', params: ['hunter2'] }],
+  ['TypeORM', 'duplicate', { query: 'insert', parameters: ['hunter2'] }],
+  ['mysql2', 'duplicate', { sqlState: '23000', sql: "insert 'hunter2'" }],
+  ['pg', 'null value', { detail: 'Failing row contains (null, hunter2).' }],
+])('stores an error in the form of %s without the values of its query', (_, message, fields) => {
+  const cause = Object.assign(new Error(message), fields, { code: '23505' });
+  const text = new Codec().encode(new Error(`sign-up: ${message}`, { cause }), String);
+  expect(text).not.toContain('hunter2');
+  expect((new Codec().decode(text) as Error).cause).toMatchObject({
+    code: '23505',
+    stack: expect.stringContaining('values.test.ts'),
+  });
+});
+
+it('stores a row that customizes its printing, but none with data under a symbol', () => {
+  const row = { id: 1, at: new Date(1), [Symbol.for('nodejs.util.inspect.custom')]: () => 'row' };
+  const codec = new Codec();
+  expect(codec.decode(codec.encode([new Proxy(row, {})], String))).toStrictEqual([
+    { id: 1, at: new Date(1) },
+  ]);
+  expect(codec.canStore({ ...row, [Symbol('data')]: 1 })).toBe(false);
+});
