@@ -1,7 +1,15 @@
 // Builds dist/: the executable, the modules of the libraries and commands, the pages, the types, and the client package.
 // See docs/decisions/0002-dependencies.md.
 import { spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import * as esbuild from 'esbuild';
 import { buildPages } from './pages.mjs';
@@ -187,6 +195,30 @@ await build({
   splitting: true,
   plugins: [inlineMigrations, partsOfRxjs],
 });
+
+// Jest cannot require an ES module. Node can, and selects that one through the condition `module-sync`.
+await build({
+  ...common,
+  entryPoints: { client: modules.client },
+  packages: 'external',
+  format: 'cjs',
+  outExtension: { '.js': '.cjs' },
+});
+
+// Next.js copies only the files that it finds by reading the code. This module never runs. It names the files whose
+// paths a node computes: its own, and the addon of LMDB.
+const lmdb = JSON.parse(readFileSync('node_modules/lmdb/package.json', 'utf8'));
+const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
+  ['index.js', 'node.napi.node', 'node.napi.glibc.node', 'node.napi.musl.node'].map(
+    (file) => `${name}/${file}`,
+  ),
+);
+const traced = ['./executor.js', './watchdog.js', './console.html.gz', ...addonFiles];
+writeFileSync(
+  'dist/traced-files.cjs',
+  traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),
+);
+appendFileSync('dist/bundle-check.js', "export const traceFiles = () => import('./traced-files.cjs');\n");
 
 // esbuild puts the imports of chunks first. This one shares their first line, so that the source map stays right.
 writeFileSync('dist/node.js', `import './bundle-check.js'; ${readFileSync('dist/node.js', 'utf8')}`);

@@ -22,14 +22,19 @@ const manifest = {
   main: './index.js',
   types: './types/src/client/index.d.ts',
   exports: {
-    '.': { types: './types/src/client/index.d.ts', default: './index.js' },
+    '.': {
+      types: './types/src/client/index.d.ts',
+      'module-sync': './index.js',
+      require: './index.cjs',
+      default: './index.js',
+    },
     './package.json': './package.json',
   },
   dependencies: { rxjs: dependencies.rxjs },
   peerDependencies: { xstate: peerDependencies.xstate },
 };
 
-await esbuild.build({
+const options = {
   entryPoints: ['src/client/index.ts'],
   outdir: folder,
   bundle: true,
@@ -38,7 +43,10 @@ await esbuild.build({
   external: Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }),
   target: 'es2022',
   logLevel: 'warning',
-});
+};
+await esbuild.build(options);
+// Jest cannot require an ES module.
+await esbuild.build({ ...options, format: 'cjs', outExtension: { '.js': '.cjs' } });
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 copyFileSync('src/client/README.md', join(folder, 'README.md'));
 copyFileSync('LICENSE', join(folder, 'LICENSE'));

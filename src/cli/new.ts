@@ -44,6 +44,14 @@ export const APP_SCRIPTS = {
   test: 'vitest run',
 };
 
+/** pnpm wants a decision about each install script. These packages ship prebuilt, and work without theirs. */
+export const PNPM_SETTINGS = `allowBuilds:
+  esbuild: false
+  lmdb: false
+  msgpackr-extract: false
+  protobufjs: false
+`;
+
 const NEW = command(
   'new',
   `"new app" creates a web application with Vite and React: a shared to-do list, with its machine, its properties and a test.
@@ -131,6 +139,7 @@ function createApp(directory: string): string {
         noEmit: true,
       },
     }),
+    'pnpm-workspace.yaml': PNPM_SETTINGS,
     '.gitignore': 'node_modules\ndist\nactorum-data\n',
   };
   write(directory, { ...Object.fromEntries(sources), ...settings });

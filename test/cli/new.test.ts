@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { newCommand } from '../../src/cli/new.ts';
+import { newCommand, PNPM_SETTINGS } from '../../src/cli/new.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
@@ -78,4 +78,12 @@ it('a new app depends on the package that has written it, and overwrites nothing
     ['one', 'two'],
   ])
     expect((await runCommand(newCommand, args, cwd)).status, args.join(' ')).toBe(2);
+});
+
+it('tells pnpm about every dependency that has an install script', () => {
+  const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
+  const names = Object.keys(packages)
+    .filter((path) => packages[path].hasInstallScript && !packages[path].dev && !packages[path].os)
+    .map((path) => path.replace(/.*node_modules\//, ''));
+  expect(PNPM_SETTINGS.match(/\S+(?=: false)/g)).toEqual(names);
 });

@@ -130,3 +130,12 @@ it('can be bundled for a browser, with nothing but its declared packages', async
   // esbuild names the source of each part in a comment.
   expect(readFileSync(join(modules, 'actorum-client/index.js'), 'utf8')).not.toContain('node_modules');
 });
+
+it('can be required where ES modules cannot, as in Jest, and is a single copy elsewhere', async () => {
+  const required = "require('actorum-client').connect";
+  expect(
+    await run(project, process.execPath, '--no-experimental-require-module', '-p', `typeof ${required}`),
+  ).toBe('function');
+  const compare = `import('actorum-client').then(({ connect }) => console.log(String(connect === ${required})))`;
+  expect(await run(project, process.execPath, '-e', compare)).toBe('true');
+});
