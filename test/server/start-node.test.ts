@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
-import { assign, createMachine, fromPromise } from 'xstate';
+import { assign, createMachine, fromPromise, waitFor } from 'xstate';
 import { order } from '../../examples/order/order.ts';
+import { connect } from '../../src/client/index.ts';
 import { createLogger } from '../../src/host/log.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
@@ -206,4 +207,38 @@ it('shows no step and no invocation the async context of a request', async () =>
   node = started as never;
   await Promise.all(['a', 'b'].map((id) => tenant.run(id, () => started.send('job', id, { type: 'GO' }))));
   await expect.poll(() => seen, { timeout: 60_000 }).toEqual(Array(6).fill(undefined));
+});
+
+it('starts beside the files that file managers and file systems leave in its directory', async () => {
+  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0' };
+  mkdirSync(join(options.dataDir, 'lost+found'), { recursive: true });
+  await (await startNode(options)).stop();
+  for (const name of ['.DS_Store', '._data.mdb', 'Thumbs.db']) writeFileSync(join(options.dataDir, name), '');
+  node = await startNode(options);
+  expect((await fetch(`${node.url}/ready`)).status).toBe(200);
+});
+
+it('keeps undefined fields in the snapshots of calls, reads and streams', async () => {
+  const cleared = { coupon: undefined, lines: new Map([['a', { note: undefined }]]) };
+  const cart = createMachine({
+    context: { coupon: 'x' } as object,
+    on: { CLEAR: { actions: assign(() => cleared) } },
+  });
+  node = await startNode({
+    dataDir: join(directory, 'n1'),
+    http: '127.0.0.1:0',
+    actors: { cart },
+    electionTimeoutMs: 8000,
+  });
+  const cluster = connect([node.url], { timeoutMs: 30_000, deadlineMs: 60_000 });
+  onTestFinished(() => cluster.close());
+  await node.create('cart', 'c');
+  const ref = await cluster.actor('cart', 'c').ref();
+  const streamed = waitFor(ref, ({ context }) => 'lines' in context);
+  const snapshots = [
+    await node.send('cart', 'c', { type: 'CLEAR' }),
+    await cluster.actor('cart', 'c').getSnapshot(),
+    await streamed,
+  ];
+  for (const snapshot of snapshots) expect(snapshot?.context).toStrictEqual(cleared);
 });

@@ -84,6 +84,8 @@ function read(path: string): string | null {
 /** The names of all files in a data directory. A directory with other files is refused. */
 const OURS =
   /^(?:data\.mdb|lock\.mdb|journal\.[01]|holder\.\d+(?:\.new)?|addresses\.json(?:\.new)?|ballast|compacting)$/;
+/** Files that file managers, file systems and version control leave in any directory, such as `.DS_Store`. */
+const IGNORED = /^(?:\..*|lost\+found|Thumbs\.db|desktop\.ini|Icon\r|@eaDir)$/i;
 const HOLDER = /^holder\.(\d+)$/;
 const MAX_ATTEMPTS = 100;
 
@@ -188,7 +190,7 @@ function latestHolder(directory: string): { readonly number: number; readonly ma
 }
 
 function namesIn(directory: string): readonly string[] {
-  const names = readdirSync(directory);
+  const names = readdirSync(directory).filter((name) => !IGNORED.test(name));
   const foreign = names.find((name) => !OURS.test(name));
   if (foreign === undefined) return names;
   throw new StorageError(

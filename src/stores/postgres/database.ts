@@ -1,3 +1,4 @@
+import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
@@ -90,6 +91,11 @@ const AWAY_CODE =
 /** Matches the error messages with which the `pg` driver and PgBouncer report an unavailable server. */
 const AWAY_TEXT =
   /^Connection terminated|timeout|has not answered|server login has been failing|server conn crashed/;
+/** The context in which an OpenTelemetry SDK records no spans, as `suppressTracing` of @opentelemetry/core builds it. */
+const UNTRACED = ROOT_CONTEXT.setValue(
+  createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING'),
+  true,
+);
 const READ_MS = 30_000;
 const OLDEST_SERVER = 13;
 
@@ -327,7 +333,12 @@ export class Database {
     }
   }
 
-  async #with<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+  /** Statements are polls, or serve many requests at once. An instrumented driver would start a trace for each. */
+  #with<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    return context.with(UNTRACED, () => this.#withConnection(use, timeoutMs, run));
+  }
+
+  async #withConnection<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
     const client = await this.#connect(this.#pools[use]).catch((error) => {
       throw new DatabaseFailure(error, false);
     });
