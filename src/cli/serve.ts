@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { MODES } from '../../machines/conflict-store/operations.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { tuneHeap } from '../host/heap.ts';
+import { onLauncherExit } from '../host/launcher.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../host/log.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../server/executor/user-code.ts';
 import type { Hook } from '../server/http/authorization.ts';
@@ -276,6 +277,7 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
         resolve(0);
       });
     }
+    onLauncherExit(() => resolve(0));
     serving.failures.subscribe((text) => {
       log.error(text);
       resolve(1);

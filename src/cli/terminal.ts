@@ -1,4 +1,5 @@
 import { monotonicMs } from '../host/clock.ts';
+import { onLauncherExit } from '../host/launcher.ts';
 import { ERASE_LINE } from '../util/format.ts';
 
 /** Writes a line to stdout. */
@@ -54,5 +55,6 @@ export function untilInterrupted(signals: SignalSource): Promise<void> {
   return new Promise((resolve) => {
     signals.once('SIGINT', resolve);
     signals.once('SIGTERM', resolve);
+    onLauncherExit(resolve);
   });
 }

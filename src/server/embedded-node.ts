@@ -130,12 +130,21 @@ export type EmbeddedNode<A extends Machines = Machines> = {
   stop(): Promise<void>;
 };
 
-/** Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a test node can replace its server. */
+type Server = Pick<HttpServer, 'actors' | 'handle'>;
+
+/** Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a restart replaces the server. */
 export function bindCalls(
-  getServer: () => Pick<HttpServer, 'actors' | 'handle'>,
+  getServer: () => Server | Promise<Server>,
 ): Omit<EmbeddedNode, 'id' | 'url' | 'stop'> {
-  const handle: HttpServer['handle'] = (request, response) => getServer().handle(request, response);
-  const change = async (given: ActorCall, options?: CallOptions) => call(getServer().actors, given, options);
+  const withServer = <T>(use: (server: Server) => T | Promise<T>) => {
+    const server = getServer();
+    return server instanceof Promise ? server.then(use) : use(server);
+  };
+  const handle: HttpServer['handle'] = (request, response) =>
+    void withServer((server) => server.handle(request, response));
+  const fetch = createFetch(handle);
+  const change = async (given: ActorCall, options?: CallOptions) =>
+    withServer(({ actors }) => call(actors, given, options));
   return {
     send: (actor, id, event, options) => change({ type: 'send', actor, id, event }, options),
     create: (actor, id, ...[options = {}]) =>
@@ -149,7 +158,7 @@ export function bindCalls(
     delete: (actor, id, options) =>
       change({ type: 'remove', actor, id }, options).then(({ index }) => ({ index })),
     handler: (prefix = '') => mountHandler(handle, prefix),
-    fetch: createFetch(handle),
+    fetch: async (request) => withServer(() => fetch(request)),
   };
 }
 

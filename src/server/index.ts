@@ -9,11 +9,14 @@
 
 import { fileURLToPath } from 'node:url';
 import { hasRealTimers } from '../host/clock.ts';
+import { isBuilding } from '../host/launcher.ts';
 import { createLogger, type Logger } from '../host/log.ts';
 import type { Machines } from '../protocol/machine-types.ts';
+import { formatHostAndPort } from '../transport/sockets.ts';
 import { bindCalls, buildActorTypes, type EmbeddedNode, explainUsageErrors } from './embedded-node.ts';
 import { runInChildProcess, runInProcess } from './executor/user-code.ts';
 import type { Authorize } from './http/authorization.ts';
+import { NodeSlot } from './node-slot.ts';
 import {
   checkOptions,
   isModulePath,
@@ -21,9 +24,10 @@ import {
   type NodeOptions,
   type ServeOptions,
 } from './options.ts';
-import type { UserCode } from './running-node.ts';
+import type { Serving, UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
 
+export type { ErrorOrigin, OnError } from '../actors/executor/ports.ts';
 export type { DurableMeta } from '../actors/model/actor-types.ts';
 export type { IndexFunction } from '../actors/model/indexes.ts';
 export type { Migrate, Migrated } from '../actors/model/migration.ts';
@@ -51,6 +55,9 @@ export type { EmbeddedNode, NodeOptions };
 /**
  * Starts a node, and resolves when it can serve requests. If `actors` is a module path, TypeScript cannot infer the
  * machines' types, so pass them: `startNode<{ order: typeof order }>({ actors: 'order.ts' })`.
+ *
+ * If this process runs the same node already, as after a hot reload, the new one replaces it. During a build, such as
+ * `next build`, no node starts, and calls are rejected.
  * @throws Error when an option, an address or the data directory cannot be used; the message says what to do
  */
 export async function startNode<A extends Machines = Machines>(
@@ -74,27 +81,52 @@ function refuseFakeTimers(): void {
 async function start(options: NodeOptions): Promise<EmbeddedNode> {
   refuseFakeTimers();
   const checked = checkOptions(options);
-  const problems: string[] = [];
+  if (isBuilding()) return createInertNode(checked);
   const log = createLogger(checked.logLevel, undefined, checked.logFormat);
-  let onError = (text: string): void => void problems.push(text);
-  const serving = await serve(checked, await openCode(options, checked, log), {
-    ...log,
-    error: (text) => onError(text),
-  });
-  onError = log.error;
-  if (serving === null) throw new Error(problems.join('; '));
-  const { id, url, close } = serving;
-  serving.failures.subscribe(log.error);
-  const failure = await (serving.started ?? serving.ready)();
-  if (failure !== null) {
-    await close();
-    throw new Error(failure);
-  }
+  const slot = NodeSlot.of(options, checked);
+  await slot.replace(
+    () => openCode(options, checked, log),
+    (code) => serveUntilReady(checked, code, log),
+  );
   const getServer = () => {
     refuseFakeTimers();
-    return serving;
+    return slot.get();
   };
-  return { ...bindCalls(getServer), id, url, stop: close };
+  return {
+    ...bindCalls(getServer),
+    get id() {
+      return slot.latest.id;
+    },
+    get url() {
+      return slot.latest.url;
+    },
+    stop: () => slot.stop(),
+  };
+}
+
+/** A node that was started by a build would fire real timers. This one opens no store and no port. */
+function createInertNode({ id, http, tls }: ServeOptions): EmbeddedNode {
+  const refuse = () => {
+    throw new Error(
+      'a node does not run during a build; render this route at request time. ' +
+        "In Next.js, add: export const dynamic = 'force-dynamic'",
+    );
+  };
+  const url = `${tls === null ? 'http' : 'https'}://${formatHostAndPort(http)}`;
+  return { ...bindCalls(refuse), id, url, stop: async () => {} };
+}
+
+async function serveUntilReady(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving> {
+  const problems: string[] = [];
+  let logError = (text: string): void => void problems.push(text);
+  const serving = await serve(options, code, { ...log, error: (text) => logError(text) });
+  logError = log.error;
+  if (serving === null) throw new Error(problems.join('; '));
+  serving.failures.subscribe(log.error);
+  const failure = await (serving.started ?? serving.ready)();
+  if (failure === null) return serving;
+  await serving.close();
+  throw new Error(failure);
 }
 
 async function openCode({ actors = {} }: NodeOptions, options: ServeOptions, log: Logger): Promise<UserCode> {

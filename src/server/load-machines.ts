@@ -6,40 +6,52 @@ import { addPolyfill, POLYFILLS } from '../actors/model/temporal.ts';
 import { watchMachines } from '../actors/model/xstate-internals.ts';
 import { loadModule } from '../host/load-module.ts';
 import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
-import { inWords, UsageError } from '../util/usage.ts';
+import { UsageError } from '../util/usage.ts';
 
 export type Exports = Readonly<Record<string, unknown>>;
 
+const HOOKS = ['authorize', 'onError'] as const;
+type Hooks = { [name in (typeof HOOKS)[number]]?: unknown };
+
 /**
- * Loads the machines exported by `files`. If one of the modules exports an `authorize` hook, it is
- * attached to every machine.
- * @throws UsageError if a module cannot be loaded, or exports neither a machine nor the hook
+ * Loads the machines exported by `files`. The hooks that any of the modules exports are attached to every machine.
+ * @throws UsageError if a module cannot be loaded, or exports neither a machine nor a hook
  */
-export async function loadMachines(
-  files: readonly string[],
-): Promise<readonly (Exported & { readonly authorize?: unknown })[]> {
+export async function loadMachines(files: readonly string[]): Promise<readonly (Exported & Hooks)[]> {
   const all: Exported[] = [];
-  const hooks = new Map<unknown, string>();
+  const hooks: Hooks = {};
+  const exporters = new Map<string, string>();
   for (const file of files) {
     const exported = await loadWatching(file);
-    // A CommonJS module has its exports under `default`. Look there too, or the node would run without its hook.
-    const hook = exported.authorize ?? (exported.default as Exports | null | undefined)?.authorize;
-    const isHook = hook !== undefined && machinesIn({ hook }, file).length === 0;
-    if (isHook && typeof hook !== 'function')
-      throw new UsageError(`the export "authorize" of ${file} is not a function`, 'see docs/access.md');
-    if (isHook) hooks.set(hook, file);
-    if (!isHook || machinesIn(exported, file).length > 0)
+    const found = findHooks(exported, file);
+    for (const [name, hook] of found) {
+      if ((hooks[name] ?? hook) !== hook)
+        throw new UsageError(
+          `${exporters.get(name)} and ${file} each export "${name}"`,
+          'keep one hook for all types',
+        );
+      hooks[name] = hook;
+      exporters.set(name, file);
+    }
+    if (found.length === 0 || machinesIn(exported, file).length > 0)
       all.push(...requireMachines(exported, file).map((one) => ({ ...one, file: relative('.', file) })));
   }
-  if (hooks.size > 1)
+  if (all.length === 0 && files.length > 0)
+    throw new UsageError(`${files[0]} exports no machine`, 'export an XState machine');
+  return all.map((one) => ({ ...one, ...hooks }));
+}
+
+function findHooks(exported: Exports, file: string): readonly (readonly [keyof Hooks, unknown])[] {
+  return HOOKS.flatMap((name) => {
+    // A CommonJS module has its exports under `default`. Look there too, or the node would run without its hook.
+    const hook = exported[name] ?? (exported.default as Exports | null | undefined)?.[name];
+    if (hook === undefined || machinesIn({ hook }, file).length > 0) return [];
+    if (typeof hook === 'function') return [[name, hook] as const];
     throw new UsageError(
-      `${inWords([...hooks.values()], 'and')} each export "authorize"`,
-      'keep one hook for all types',
+      `the export "${name}" of ${file} is not a function`,
+      'export a function, or use another name',
     );
-  const [authorize] = hooks.keys();
-  if (authorize === undefined) return all;
-  if (all.length === 0) throw new UsageError(`${files[0]} exports no machine`, 'export an XState machine');
-  return all.map((one) => ({ ...one, authorize }));
+  });
 }
 
 /**

@@ -5,6 +5,7 @@ import * as v from 'valibot';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
+import type { OnError } from '../actors/executor/ports.ts';
 import { MAX_PROMISES } from '../actors/model/sources.ts';
 import { STOP_TIMEOUT_MS } from '../actors/owner/ports.ts';
 import { randomId } from '../host/entropy.ts';
@@ -108,6 +109,11 @@ export type NodeOptions = {
    * from one of the `--actors` modules.
    */
   readonly authorize?: Authorize | undefined;
+  /**
+   * A hook that receives each error that fails a step or suspends an actor. If `actors` is a path, it receives a copy.
+   * An `onError` that the module exports receives the original, also under `actorum serve`.
+   */
+  readonly onError?: OnError | undefined;
   /** Allows listening on an address other than loopback without TLS. */
   readonly insecure?: boolean | undefined;
   /** The maximum number of requests per second from one IP address. Further requests get 429. Default: no limit. */
@@ -244,6 +250,7 @@ const FIELDS = {
     text('a name without a scheme, such as app.example.com', (name) => /^[\w.-]+(?::\d+)?$/.test(name)),
   ),
   authorize: v.optional(v.custom<Authorize>((given) => typeof given === 'function', 'a function')),
+  onError: v.optional(v.custom<OnError>((given) => typeof given === 'function', 'a function')),
   insecure: v.optional(v.boolean('true or false'), false),
   rateLimit: v.optional(
     v.message(v.pipe(v.number(), v.minValue(1)), 'a number of at least 1'),
@@ -328,6 +335,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     ...checkTimeouts(given, formatOption),
     stopTimeoutMs: given.stopTimeoutMs,
     maxPromises: given.maxPromises,
+    onError: given.onError,
     http,
     /** The address and the certificates of the etcd port; null without one. */
     etcd: checkEtcd(given, tls, formatOption),

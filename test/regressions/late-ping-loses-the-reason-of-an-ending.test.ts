@@ -19,7 +19,13 @@ function blockUntilEnded(pid: number | undefined): void {
 
 it("the node hears the watchdog's reason, also if it pings the ended executor first", async () => {
   const files = ['test/support/bystander.ts'];
-  const settings = { files, stepTimeoutMs: 1000, timeoutMs: 1000, reportsTasks: false };
+  const settings = {
+    files,
+    stepTimeoutMs: 1000,
+    timeoutMs: 1000,
+    forwardsErrors: false,
+    reportsTasks: false,
+  };
   const ending = await new Promise<Ending>((onEnd) => {
     const executor: ExecutorProcess = new ExecutorProcess(settings, {
       onLoad() {
@@ -30,6 +36,7 @@ it("the node hears the watchdog's reason, also if it pings the ended executor fi
       onReports() {},
       onHeartbeat() {},
       onRefusal() {},
+      onError() {},
       onOutput() {},
     });
   });

@@ -25,6 +25,8 @@ export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
   onLoad(loaded: Extract<FromExecutor, { type: 'loaded' }>): void;
   /** Called if the user's modules are invalid. The process then exits, and `onEnd` is called. */
   onRefusal(refusal: Extract<FromExecutor, { type: 'refused' }>): void;
+  /** Called for each failed step and each suspension, if `forwardsErrors` is set. */
+  onError(error: Extract<FromExecutor, { type: 'error' }>): void;
   /** Called for each line that the user's code prints. */
   onOutput(text: string, stream: 'stdout' | 'stderr'): void;
 };
@@ -123,6 +125,7 @@ export class ExecutorProcess implements Link {
     if (message.type === 'reports')
       this.#listener.onReports(message.reports.map((report) => decodeReport(report, this.#turns)));
     else if (message.type === 'loaded') this.#listener.onLoad(message);
+    else if (message.type === 'error') this.#listener.onError(message);
     else if (message.type === 'refused') {
       this.#ending = { reason: `${message.message}; ${message.hint}`, suspect: null, isCertain: true };
       this.#listener.onRefusal(message);

@@ -2,6 +2,7 @@ import type { Ending, Task } from '../../../machines/durable/executor.machine.ts
 import type { CodeVersion } from './code-version.ts';
 import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';
+import type { ErrorOrigin } from './ports.ts';
 
 /**
  * The channels between a node and its executor process. Commands and reports use Node's IPC channel. Three extra sockets
@@ -25,6 +26,8 @@ export type ExecutorSettings = {
   readonly timeoutMs: number;
   /** Whether to tell the node about every task switch, so that it can identify the task behind a sudden crash. */
   readonly reportsTasks: boolean;
+  /** Whether the node has an `onError` hook of its own. */
+  readonly forwardsErrors: boolean;
 };
 
 export type ToExecutor =
@@ -34,6 +37,7 @@ export type ToExecutor =
   | { readonly type: 'finish' };
 
 export type FromExecutor =
+  | { readonly type: 'error'; readonly encoded: string; readonly where: ErrorOrigin }
   | { readonly type: 'loaded'; readonly outline: Outline; readonly version: CodeVersion }
   /** Reports that the user's modules are invalid, with the message and hint of the `UsageError`. */
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }

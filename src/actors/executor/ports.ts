@@ -13,6 +13,7 @@ export type RunnerHost = {
   /** The time limit for one synchronous call into an invocation. Set only if there is no executor process to kill. */
   readonly invocationTimeoutMs?: number;
   readonly timers: Timers;
+  readonly onError?: OnError | undefined;
   readonly tracer?: ActorTracer | undefined;
   /** Extra functions that the node can call by name, besides `show` and `validate`. They may be async. */
   readonly calls?: { readonly [method: string]: (argument: never) => unknown };
@@ -23,6 +24,25 @@ export type RunnerHost = {
   defer(run: () => void): void;
   send(reports: readonly Report[]): void;
 };
+
+/** Says where an error has happened. */
+export type ErrorOrigin = {
+  /** The type of the actor. */
+  readonly type: string;
+  readonly id: string;
+  /** The type of the event that the machine was processing, if there was one. */
+  readonly event: string | undefined;
+  /** Whether the error suspends the actor. Otherwise only the step has failed. */
+  readonly suspended: boolean;
+};
+
+/**
+ * Receives each error that fails a step or suspends an actor. It may be async. If it throws, that is only logged.
+ *
+ * @example
+ * export const onError: OnError = (error, where) => Sentry.captureException(error, { tags: where });
+ */
+export type OnError = (error: unknown, where: ErrorOrigin) => unknown;
 
 /** Runs user code under a deadline, and tracks which actor the code belongs to. See `sandbox.ts`. */
 export type Sandbox = {

@@ -100,6 +100,8 @@ export type Command =
   | { readonly type: 'discard'; readonly step: number }
   | { readonly type: 'start'; readonly attempt: AttemptOrder }
   | { readonly type: 'stop'; readonly id: number }
+  /** Tells the `onError` hook that the node has suspended an actor outside a step. */
+  | { readonly type: 'suspended'; readonly name: string; readonly fault: Fault }
   /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor answers with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 

@@ -13,7 +13,8 @@ import { type Cause, type Fault, formatName, step } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
-import type { RunnerHost } from './ports.ts';
+import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
+import type { ErrorOrigin, RunnerHost } from './ports.ts';
 import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
@@ -93,7 +94,15 @@ export class Runner {
     else if (command.type === 'discard') this.#retained.delete(command.step);
     else if (command.type === 'start') this.#attempts.start(command.attempt);
     else if (command.type === 'stop') this.#attempts.stop(command.id);
+    else if (command.type === 'suspended')
+      this.#reportError(faultToError(command.fault), locateError(command.name, undefined, true));
     else this.#call(command);
+  }
+
+  #reportError(error: unknown, where: ErrorOrigin): void {
+    scheduleErrorHook(this.#host, error, where, (text) =>
+      this.#report({ type: 'notice', kind: 'failed actor', text }),
+    );
   }
 
   #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
@@ -171,7 +180,12 @@ export class Runner {
         order.fault,
       );
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
-    const { event, forInvocations, ...plain } = result;
+    const { event, forInvocations, thrown, ...plain } = result;
+    if (result.failure !== undefined) {
+      const { text: reason, stack } = result.failure;
+      const where = locateError(name, event?.type, result.kind === 'suspended');
+      this.#reportError(thrown ?? faultToError({ reason, stack }), where);
+    }
     const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
     report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs);
     if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, result);

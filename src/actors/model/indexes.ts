@@ -115,7 +115,7 @@ function computeField({ machine }: IndexedType, name: string, { context, value }
   try {
     field = machine.config.meta.indexes[name]({ context, value }) ?? null;
   } catch (error) {
-    throw new Unstorable(`the index ${name} throws: ${describeError(error)}`);
+    throw new Unstorable(`the index ${name} throws: ${describeError(error)}`, { cause: error });
   }
   if (field === null || typeof field === 'boolean' || Number.isFinite(field)) return field as FieldValue;
   if (typeof field === 'string' && field.length <= MAX_VALUE_LENGTH) return field;

@@ -366,6 +366,8 @@ export class Owner {
       actor.index = row === null ? 0 : null;
       actor.latest = result;
     }
+    if (cause.type === 'suspend' && result.kind === 'suspended')
+      executor.send({ type: 'suspended', name: actor.name, fault: cause });
     if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
     const done = { job, cause, before, result };
     const change = this.#buildChange(done);

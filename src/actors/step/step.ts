@@ -110,8 +110,12 @@ export type Suspension = Fault & { readonly source: 'actor' | 'invocations' | { 
 /** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
 export type Fault = { readonly reason: string; readonly stack?: string | undefined };
 
+/** What the user's code has thrown, for the `onError` hook. */
+type Thrown = { readonly thrown?: unknown };
+
 /** How the user's machine has run. The `durable-actor` chart gets this as an event, and decides what follows. */
 type MachineRun = Diagnostics &
+  Thrown &
   (
     | { readonly type: 'step.taken'; readonly isFinal: boolean; readonly result: Stepped & LiveResult }
     | { readonly type: 'step.ignored'; readonly row: ActorRow }
@@ -120,7 +124,7 @@ type MachineRun = Diagnostics &
   );
 
 /** A result inside the executor, where it may refer to objects of user code. */
-export type LiveResult = StepResult & { readonly forInvocations?: InvocationUpdate | undefined };
+export type LiveResult = StepResult & Thrown & { readonly forInvocations?: InvocationUpdate | undefined };
 
 const stepper = createStepper(durableActorMachine);
 const RESTING = new Map(
@@ -175,7 +179,7 @@ export function step(
     buildRefusal(type, name, row, chartEvent.type as CauseType, ran),
   );
   if (ran === null || ran.type === 'step.taken') return result;
-  return { event: ran.event, failure: ran.failure, ...result };
+  return { event: ran.event, failure: ran.failure, thrown: ran.thrown, ...result };
 }
 
 function toChartEvent(
@@ -384,10 +388,11 @@ function runMachine(
         ? hideCredentials(error.stack)
         : fault?.stack;
     const failure = { text, isUnreadable: isReading, stack };
+    const thrown = fault === null ? error : undefined;
     // An external event must not suspend its actor. No client is waiting for the error, so keep it as a dead letter.
     if (cause.type === 'message' && cause.message.isExternal && !isReading)
-      return { type: 'step.unknown', reason: text, event, failure };
-    return { type: isReading ? 'step.unreadable' : 'step.failed', event, failure };
+      return { type: 'step.unknown', reason: text, event, failure, thrown };
+    return { type: isReading ? 'step.unreadable' : 'step.failed', event, failure, thrown };
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }

@@ -13,11 +13,13 @@ import {
   WATCHDOG_FD,
 } from '../../actors/executor/messages.ts';
 import { describeTypes } from '../../actors/executor/outline.ts';
+import type { OnError } from '../../actors/executor/ports.ts';
 import { Runner } from '../../actors/executor/runner.ts';
 import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
 import { interceptSignal } from '../../actors/executor/signals.ts';
 import { TaskTracker } from '../../actors/executor/task-tracker.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
+import { Codec, describeError } from '../../actors/model/values.ts';
 import { ActorTracer } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { tuneHeap } from '../../host/heap.ts';
@@ -53,7 +55,7 @@ process.title = 'actorum executor';
 tuneHeap('actors');
 startWatchdog({ pingsFd: PINGS_FD, answersFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
 await loadMachines(settings.files)
-  .then((machines) => serve(new ActorTypes(machines)))
+  .then((machines) => serve(new ActorTypes(machines), machines[0]?.onError as OnError | undefined))
   .catch((error) => {
     if (!isUsageError(error)) throw error;
     sendToNode({ type: 'refused', message: error.message, hint: error.hint }, () => process.exit(2));
@@ -75,7 +77,18 @@ function delayMessages(): void {
   });
 }
 
-async function serve(types: ActorTypes): Promise<void> {
+/** Returns a hook that also sends a copy of each error to the `onError` option of `startNode`. */
+function forwardErrors(exported: OnError | undefined): OnError {
+  // The node does not have the user's classes, so none are registered.
+  const codec = new Codec();
+  return (error, where) => {
+    const storable = codec.canStore(error) ? error : new Error(describeError(error));
+    send({ type: 'error', encoded: codec.encode(storable, String), where });
+    return exported?.(error, where);
+  };
+}
+
+async function serve(types: ActorTypes, onError: OnError | undefined): Promise<void> {
   const tracker = new TaskTracker(settings.reportsTasks ? writeNote : null);
   const runner: Runner = new Runner({
     types,
@@ -86,6 +99,7 @@ async function serve(types: ActorTypes): Promise<void> {
       onSwitch: tracker.onSwitch,
     }),
     timers,
+    onError: settings.forwardsErrors ? forwardErrors(onError) : onError,
     tracer: new ActorTracer(),
     calls: createServerCalls(types),
     nowMs: monotonicMs,

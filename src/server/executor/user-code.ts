@@ -1,13 +1,15 @@
 import { fileURLToPath } from 'node:url';
 import { ExecutorProcess, type ProcessListener } from '../../actors/executor/child-process.ts';
 import { findChangeOnDisk, findReplacedFile } from '../../actors/executor/code-version.ts';
+import { callErrorHook } from '../../actors/executor/error-hook.ts';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../actors/executor/in-process.ts';
 import { buildOutlinedTypes } from '../../actors/executor/outline.ts';
-import { NO_SANDBOX } from '../../actors/executor/ports.ts';
+import { NO_SANDBOX, type OnError } from '../../actors/executor/ports.ts';
 import type { Runner } from '../../actors/executor/runner.ts';
 import { openSandbox } from '../../actors/executor/sandbox.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
+import { Codec } from '../../actors/model/values.ts';
 import { ActorTracer } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { createLogger, type Logger } from '../../host/log.ts';
@@ -17,7 +19,9 @@ import { createRemoteHook, createServerCalls } from '../http/executor-calls.ts';
 import type { ServeOptions } from '../options.ts';
 import { logNotice, type UserCode } from '../running-node.ts';
 
-type Options = Pick<ServeOptions, 'stepTimeoutMs' | 'executorTimeoutMs' | 'logLevel' | 'logFormat'>;
+type Options = Pick<ServeOptions, 'stepTimeoutMs' | 'executorTimeoutMs' | 'logLevel' | 'logFormat'> & {
+  readonly onError?: OnError | undefined;
+};
 type Loaded = Parameters<ProcessListener['onLoad']>[0];
 
 /**
@@ -26,7 +30,11 @@ type Loaded = Parameters<ProcessListener['onLoad']>[0];
  */
 export function runInProcess(
   types: ActorTypes,
-  { stepTimeoutMs, executorTimeoutMs }: Pick<Options, 'stepTimeoutMs' | 'executorTimeoutMs'>,
+  {
+    stepTimeoutMs,
+    executorTimeoutMs,
+    onError,
+  }: Pick<Options, 'onError' | 'stepTimeoutMs' | 'executorTimeoutMs'>,
   ownsProcess = false,
 ): UserCode {
   let runner: Runner | undefined;
@@ -38,6 +46,7 @@ export function runInProcess(
     types,
     sandbox: sandbox ?? NO_SANDBOX,
     invocationTimeoutMs: executorTimeoutMs,
+    onError,
     tracer: new ActorTracer(),
     calls: createServerCalls(types),
     nowMs: monotonicMs,
@@ -110,7 +119,7 @@ export async function runInChildProcess(
  */
 function startExecutor(
   files: readonly string[],
-  { stepTimeoutMs, executorTimeoutMs: timeoutMs, logLevel, logFormat }: Options,
+  { stepTimeoutMs, executorTimeoutMs: timeoutMs, logLevel, logFormat, onError }: Options,
   expected: Loaded | null,
 ): Promise<{
   readonly executor: Executor;
@@ -136,7 +145,7 @@ function startExecutor(
     const launch: Launch = (listener, reportsTasks) => {
       let hasLoaded = false;
       child = new ExecutorProcess(
-        { files, stepTimeoutMs, timeoutMs, reportsTasks },
+        { files, stepTimeoutMs, timeoutMs, reportsTasks, forwardsErrors: onError !== undefined },
         {
           ...listener,
           onLoad(loaded) {
@@ -149,6 +158,8 @@ function startExecutor(
             resolve({ executor, loaded, inspect });
           },
           onRefusal: ({ message, hint }) => reject(new UsageError(message, hint)),
+          onError: ({ encoded, where }) =>
+            onError && callErrorHook(onError, new Codec().decode(encoded), where, output.warn),
           onOutput: (text, stream) => output[stream === 'stdout' ? 'info' : 'warn'](text, { stream }),
           onEnd(ending) {
             listener.onEnd(ending);

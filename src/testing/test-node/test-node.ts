@@ -17,7 +17,7 @@ import { VirtualNode } from './virtual-node.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /** The options that a test node shares with `startNode`. */
-const SHARED = ['authorize', 'allowHost', 'allowOrigin', 'logLevel', 'maxPromises'] as const;
+const SHARED = ['authorize', 'onError', 'allowHost', 'allowOrigin', 'logLevel', 'maxPromises'] as const;
 
 export type TestNodeOptions<A extends Machines = Machines> = Pick<
   NodeOptions,

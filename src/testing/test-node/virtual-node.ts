@@ -157,6 +157,7 @@ export class VirtualNode {
         isolate: AsyncLocalStorage.snapshot(),
         as: (_task, call) => this.#date.run(call),
       },
+      onError: this.#options.onError,
       calls: createServerCalls(types),
       nowMs,
       wallMs: nowMs,
