@@ -6,7 +6,6 @@ import { eventually, type Workspace } from './workspace.ts';
 /** Starts three nodes of `actorum serve --etcd`, or with `--control` three of etcd. */
 export async function startCluster(workspace: Workspace) {
   const { isControl } = workspace.settings;
-  if (!isControl) await workspace.install();
   const members = await planMembers(3);
   const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
   let running = members.map((member) => {

@@ -11,7 +11,9 @@ import { monotonicMs, sleep } from '../../src/host/clock.ts';
 /** One use of the package together with another program. It fails by throwing. */
 export type Recipe = {
   /** The programs that must be on PATH, each with the package that has it. */
-  readonly needs: { readonly [program: string]: string };
+  readonly needs?: { readonly [program: string]: string };
+  /** Pinned packages. Those of all recipes are installed once, with the packed package, above the workspaces. */
+  readonly packages?: readonly string[];
   run(workspace: Workspace): Promise<void>;
 };
 
@@ -27,13 +29,15 @@ const KEPT_CHARACTERS = 50_000;
 export class Workspace {
   readonly dir: string;
   readonly settings: Settings;
+  /** Environment variables for the programs that start from now on. */
+  env: NodeJS.ProcessEnv = {};
   readonly #programs: Program[] = [];
   readonly #cleanups: (() => void)[] = [];
 
   constructor(dir: string, settings: Settings) {
     this.dir = dir;
     this.settings = settings;
-    mkdirSync(dir);
+    mkdirSync(dir, { recursive: true });
     process.prependListener('exit', this.close);
   }
 
@@ -59,14 +63,17 @@ export class Workspace {
   }
 
   start(command: string, args: readonly string[], options: SpawnOptionsWithoutStdio = {}): Program {
-    const PATH = [join(this.dir, 'node_modules/.bin'), dirname(this.settings.node), process.env.PATH].join(
-      delimiter,
-    );
+    const PATH = [
+      join(this.dir, 'node_modules/.bin'),
+      join(this.dir, '../node_modules/.bin'),
+      dirname(this.settings.node),
+      process.env.PATH,
+    ].join(delimiter);
     const child = spawn(command, args, {
       cwd: this.dir,
       detached: true,
       ...options,
-      env: { ...process.env, PATH, ...options.env },
+      env: { ...process.env, PATH, ...this.env, ...options.env },
     });
     let isRunning = true;
     child.once('close', () => {
