@@ -23,9 +23,8 @@ const manifest = {
   types: './types/src/client/index.d.ts',
   exports: {
     '.': {
+      require: { types: './index.d.cts', 'module-sync': './index.js', default: './index.cjs' },
       types: './types/src/client/index.d.ts',
-      'module-sync': './index.js',
-      require: './index.cjs',
       default: './index.js',
     },
     './package.json': './package.json',
@@ -48,6 +47,7 @@ await esbuild.build(options);
 // Jest cannot require an ES module.
 await esbuild.build({ ...options, format: 'cjs', outExtension: { '.js': '.cjs' } });
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
+writeFileSync(join(folder, 'index.d.cts'), "export * from './types/src/client/index.js';\n");
 copyFileSync('src/client/README.md', join(folder, 'README.md'));
 copyFileSync('LICENSE', join(folder, 'LICENSE'));
 

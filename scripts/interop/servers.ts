@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { userInfo } from 'node:os';
 import {
   checkReload,
   findFreeUrl,
@@ -80,7 +81,7 @@ export const nginx: Recipe = {
     const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
       (name) => `${name}_temp_path temp;`,
     );
-    const config = `daemon off; master_process off; pid pid; events {}
+    const config = `user ${userInfo().username}; daemon off; master_process off; pid pid; events {}
 http { access_log off; ${folders.join(' ')} server { listen ${host}; ${location} } }`;
     workspace.start('nginx', [
       '-p',

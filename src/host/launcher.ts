@@ -6,6 +6,8 @@ const firstParent = process.ppid;
 /** Whether a framework is building the application. It then evaluates server modules, to analyze or prerender routes. */
 export function isBuilding({ env, argv }: Pick<NodeJS.Process, 'env' | 'argv'> = process): boolean {
   if (env.NEXT_PHASE === 'phase-production-build') return true;
+  // `next dev` also evaluates dynamic routes in a second process, to collect their static paths.
+  if (env.IS_NEXT_WORKER === 'true') return true;
   const [, program = '', command] = argv;
   if (program.includes('node_modules') && command === 'build') return true;
   // A bundler's workers inherit only its environment. Tests that a build script runs have another NODE_ENV.
