@@ -119,6 +119,8 @@ export type ChangeSink = {
   destroy(): unknown;
   /** Reports an error to the client. Without this method, an error just ends the stream. */
   fail?(error: unknown): void;
+  /** If set, a store may leave out each step that has the same state value and status as the one before it. */
+  readonly needsOnlyStates?: boolean;
 };
 
 /** A filter for listing or counting actors. An actor must match every field that is set. */

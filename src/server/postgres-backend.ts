@@ -248,7 +248,7 @@ function createBackend(parts: Parts): OpenBackend {
     const streams = new StepStreams(database, worker, timers, keepAliveMs);
     worker.events.subscribe((event) => {
       if (event.type === 'committed' && streams.size > 0)
-        for (const { name } of event.changes) streams.wake(name);
+        for (const { name, row } of event.changes) streams.wake(name, row?.summary);
     });
     router.forwarded.subscribe((name) => streams.wake(name));
     return {

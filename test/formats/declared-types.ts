@@ -4,7 +4,7 @@ import { type Node, Project, type Type, ts } from 'ts-morph';
 const ROOTS: { readonly [files: string]: RegExp } = {
   'machines/maelstrom/events.ts': /^NodeMessage$/,
   'src/actors/model/details.ts': /^EncodedChild$/,
-  'src/actors/model/record.ts': /^Details$/,
+  'src/actors/model/record-types.ts': /^Details$/,
   'src/actors/owner/ports.ts': /^ProgressEvent$/,
   'src/protocol/backup.ts': /^BackupRecord$/,
   'src/replica/gossip/item-journal.ts': /^StoreCounters$/,

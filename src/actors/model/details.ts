@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import type { Json } from '../../../machines/json.ts';
-import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record.ts';
+import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record-types.ts';
 
 /**
  * This file converts between `Details` and the text of `ActorRow.details`. The text has lines of JSON: first the fields

@@ -24,6 +24,11 @@ export type Patches = {
 type Fields = { [name: string]: unknown };
 type AddressOf = (value: object) => readonly string[] | undefined;
 
+/** The ISO strings of recently decoded dates, by time. A step saves most of them again, and `toISOString` is slow. */
+const dateTexts = new Map<number, string>();
+const ISO_LENGTH = 24;
+const MAX_DATE_TEXTS = 10_000;
+
 /** One traversal of a value. It copies only the containers that lead to a patched value. */
 export class Splitter {
   readonly dates: Path[] = [];
@@ -95,7 +100,7 @@ export class Splitter {
     const isOrdinary = !Number.isNaN(date.getTime()) && Object.keys(date).length === 0;
     if (!isOrdinary || !this.#claim(date)) return this.#leaveOut(date);
     this.dates.push(this.#copyPath());
-    return date.toISOString();
+    return dateTexts.get(date.getTime()) ?? date.toISOString();
   }
 
   #splitAt(name: string | number, value: unknown): unknown {
@@ -171,7 +176,14 @@ export function formatPath(path: Path): string {
 function reviveDate(root: object, path: Path, start: number): void {
   const holder = findHolder(root, path, start);
   const name = path[path.length - 1] as string;
-  holder[name] = new Date(holder[name] as string);
+  const text = holder[name] as string | null;
+  // An invalid date is null here, and another patch restores it.
+  if (text === null) return;
+  const date = new Date(text);
+  holder[name] = date;
+  if (dateTexts.size >= MAX_DATE_TEXTS) dateTexts.clear();
+  // A registered subclass of `Date` may have written another format.
+  if (text.length === ISO_LENGTH && text.endsWith('Z')) dateTexts.set(date.getTime(), text);
 }
 
 /** Returns the object that holds the last name of a path. Inherited fields are never followed. */

@@ -406,8 +406,10 @@ function createLazySlots(live: LiveActor, listRecords: () => readonly ChildRecor
   let searches = 0;
   const fill = () => {
     for (const trap of Object.keys(traps)) Reflect.deleteProperty(traps, trap);
-    for (const record of listRecords())
-      if (record.slot !== undefined) define(slots, record.slot, live.findStored(record));
+    for (const record of listRecords()) {
+      if (record.slot === '__proto__') define(slots, record.slot, live.findStored(record));
+      else if (record.slot !== undefined) slots[record.slot] = live.findStored(record);
+    }
     return slots;
   };
   const traps: ProxyHandler<Slots> = {

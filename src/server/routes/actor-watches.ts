@@ -158,6 +158,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     return false;
   };
   return {
+    needsOnlyStates: sink.needsOnlyStates === true,
     change: (at, data) => pass(disclosure.decide(at, data), (text) => sink.change(at, text)),
     emit: (progress) => pass(disclosure.decideProgress(progress), (text) => emit(text, progress.serial)),
     progress(at) {
@@ -409,6 +410,8 @@ export async function waitFor(
         }
         return false;
       },
+      // The `authorize` hook may hide the step that has entered a state, and show a later one.
+      needsOnlyStates: caller.ask === null,
       progress: () => true,
       on: (event, listener) => event === 'close' && closers.push(listener),
       fail: reject,

@@ -300,6 +300,7 @@ export class Writes {
         before?.index ?? 0,
         { cause, view: row.view, emitted: emitted ?? '[]' },
         base,
+        isSameSummary(was, summary),
       );
     } else if (row.view !== before?.row.view) base = undefined;
     if (emitted !== undefined) index = own;
@@ -334,11 +335,13 @@ export class Writes {
     before: number,
     { cause, view, emitted }: StoredStep,
     base?: Base,
+    keepsState = false,
   ): void {
     this.#steps.push(toText(name), index, number, before, toText(cause));
     // The delta's offsets stay valid after escaping, because `toText` never changes the output of `JSON.stringify`.
     if (base?.delta == null) this.#steps.push(toText(view), toText(emitted), null, null);
     else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
+    this.#steps.push(keepsState);
   }
 
   /** Schedules garbage collection of an actor's data up to `index`. Of its steps, those from `firstStep` on stay. */

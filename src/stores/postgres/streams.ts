@@ -1,8 +1,10 @@
+import type { ActorSummary } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { changesGone, HttpError, unavailable } from '../../actors/model/errors.ts';
 import { answerText, nameOf } from '../../actors/model/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
+import { isSameSummary } from '../../protocol/stored-actors.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { type Database, DatabaseFailure, isDamage } from './database.ts';
 import { asUnavailable, inBatches } from './reads.ts';
@@ -19,10 +21,14 @@ type Stream = {
   isBehind: boolean;
   /** True if the write buffer has stayed full since the last keep-alive. The next keep-alive then closes the stream. */
   isStuck: boolean;
+  /** True once a sink that needs only states has got a step. It then gets no step that keeps the state. */
+  skipsRepeats?: boolean;
+  /** The actor's summary at the latest call of `wake`. */
+  summary?: ActorSummary | undefined;
 };
 /** The streams of one actor that have the same cursor. */
 type Group = readonly [Stream, ...Stream[]];
-type Step = { place: number; index: number; before: number; view: JsonText; emitted: JsonText };
+type Step = { place: number; index: number; before: number; view: JsonText | ''; emitted: JsonText };
 type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
@@ -74,9 +80,19 @@ export class StepStreams {
     return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
   }
 
-  /** Schedules a read of the named actor's new steps, if any client is watching that actor. */
-  wake(name: string): void {
-    if (!this.#byName.has(name)) return;
+  /**
+   * Schedules a read of the named actor's new steps, if any client is waiting for them.
+   * @param summary that of the new step, if it is known
+   */
+  wake(name: string, summary?: ActorSummary): void {
+    let isWanted = false;
+    for (const stream of this.#byName.get(name) ?? []) {
+      const isRepeat = stream.sink.needsOnlyStates && summary && isSameSummary(stream.summary, summary);
+      if (!isRepeat) isWanted = true;
+      stream.summary = summary;
+      if (!stream.sink.needsOnlyStates) break;
+    }
+    if (!isWanted) return;
     this.#due.add(name);
     this.#timers.set('stream steps', 0, () => this.#readDue());
   }
@@ -171,7 +187,7 @@ export class StepStreams {
     // Group the streams by actor and cursor, so that each group needs to be read only once.
     const alike = new Map<string, Stream[]>();
     for (const stream of streams) {
-      const key = `${stream.index} ${stream.name}`;
+      const key = `${stream.index} ${stream.skipsRepeats === true} ${stream.name}`;
       if (alike.get(key)?.push(stream) === undefined) alike.set(key, [stream]);
     }
     if (alike.size > 0) await this.#readAroundDamage([...alike.values()] as [Stream, ...Stream[]][]);
@@ -194,23 +210,35 @@ export class StepStreams {
   }
 
   async #readGroups(groups: readonly Group[]): Promise<void> {
-    const values = [groups.map(([{ name }]) => toText(name)), groups.map(([{ index }]) => index)];
+    const values = [
+      groups.map(([{ name }]) => toText(name)),
+      groups.map(([{ index }]) => index),
+      groups.map(([{ skipsRepeats = false }]) => skipsRepeats),
+    ];
     const steps = await this.#database.rows<Step>('next_steps', values, this.#worker.read);
     // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
     // returned row, so that they are read first next time.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
-      const text = answerText(step.index, fromText(step.view), fromText(step.emitted));
+      const text =
+        step.view === '' ? null : answerText(step.index, fromText(step.view), fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;
         // If steps were deleted before this stream could send them, close the stream. The client gets HTTP 410 when it
         // reconnects.
         if (step.before > stream.index) this.#end(stream);
-        else Object.assign(stream, { index: step.index, isBehind: !stream.sink.change(step.index, text) });
+        else this.#send(stream, step.index, text);
         this.#due.add(stream.name);
       }
     }
+  }
+
+  /** @param text null for a step that the stream skips */
+  #send(stream: Stream, index: number, text: JsonText | null): void {
+    stream.index = index;
+    stream.skipsRepeats = stream.sink.needsOnlyStates === true;
+    if (text !== null) stream.isBehind = !stream.sink.change(index, text);
   }
 
   /**

@@ -227,6 +227,27 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     ]);
   });
 
+  it('reads no view of a step that keeps the state for a long poll, which still finds each state', async () => {
+    const states = { shut: { on: { FLIP: 'open' } }, open: { on: { FLIP: 'shut' } } };
+    const door = createMachine({
+      ...(register.config as object),
+      meta: { history: 200 },
+      initial: 'shut',
+      states,
+    });
+    const { ask, sql } = await warmWorker({ door });
+    const flip = { type: 'FLIP' };
+    const indexes: number[] = [];
+    // More steps than one query reads, so that the poll goes on with a query for states.
+    for (const event of [...Array.from({ length: 105 }, (_, n) => write(n)), flip, write('last'), flip])
+      indexes.push((await ask('POST', '/actors/door/a', event)).body.index);
+    const poll = async (since: number) =>
+      (await ask('GET', `/actors/door/a?state=open&wait=60s&since=${indexes[since]}`)).body.index;
+    expect([await poll(0), await poll(105)]).toEqual([indexes[105], indexes[106]]);
+    const read = await sql(`select view from $schema.next_steps('{door/a}', '{${indexes[103]}}', '{t}')`);
+    expect(read.map(({ view }) => view !== '')).toEqual([false, true, false, true]);
+  });
+
   it('stores the changes of long states, and shows whole states in histories, streams, SQL and backups', async () => {
     const long = createMachine({ ...(register.config as object), meta: { history: 22 } });
     const { ask, sql, store, storeSchema } = await warmWorker({ long });

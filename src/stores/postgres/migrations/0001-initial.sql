@@ -120,8 +120,18 @@ create table steps (
   -- If base is set, view holds only a delta from the step with that index, and length is the full view's length.
   base bigint,
   length int,
+  -- Whether the actor has the same state value and status as before this step.
+  keeps_state boolean not null default false,
   primary key (name, index)
 );
+
+-- Most steps rewrite these texts, and LZ4 is several times faster than the default. It needs PostgreSQL 14.
+do $$ begin
+  if exists (select from pg_settings where name = 'default_toast_compression' and 'lz4' = any(enumvals)) then
+    execute 'alter table actor_rows alter view set compression lz4, alter details set compression lz4';
+    execute 'alter table steps alter view set compression lz4';
+  end if;
+end $$;
 
 -- An actor's data up to index that sweep removes when it is due: 'steps' numbered below first_step, the 'tombstone' of
 -- its deletion, or the 'outcomes' in its idempotency records. Steps wait, so that slow streams can catch up.
@@ -384,10 +394,11 @@ begin
   end if;
   if new_steps is not null then
     fields := string_to_array(new_steps, E'\x01,');
-    insert into steps (name, index, number, before, cause, view, emitted, base, length)
+    insert into steps (name, index, number, before, cause, view, emitted, base, length, keeps_state)
     select fields[at + 0], fields[at + 1]::bigint, fields[at + 2]::bigint, fields[at + 3]::bigint, fields[at + 4],
-      fields[at + 5], fields[at + 6], nullif(fields[at + 7], '')::bigint, nullif(fields[at + 8], '')::int
-    from generate_series(1, cardinality(fields), 9) at;
+      fields[at + 5], fields[at + 6], nullif(fields[at + 7], '')::bigint, nullif(fields[at + 8], '')::int,
+      fields[at + 9]::boolean
+    from generate_series(1, cardinality(fields), 10) at;
   end if;
   if old_steps is not null then
     fields := string_to_array(old_steps, E'\x01,');
@@ -736,17 +747,23 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) langu
 end $$;
 
 -- Returns the next steps of each stream, up to 100 steps or about 1 MB each. If the database has lost commits since a
--- stream began, the column before shows a gap, which ends that stream.
-create function next_steps(names text[], cursors bigint[])
+-- stream began, the column before shows a gap, which ends that stream. A stream that needs only states gets an empty
+-- view for each step that keeps the state.
+create function next_steps(names text[], cursors bigint[], only_states boolean[] default '{}')
 returns table (place bigint, index bigint, before bigint, view text, emitted text) language plpgsql stable $settings as $$
 declare
   bytes int := 0;
 begin
   for place, index, before, view, emitted in
-    select w.place, s.index, greatest(s.before, (select floor from store where is_one)), case when s.base is null then s.view else $schema.apply_delta(
-  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end, s.emitted
-    from unnest(names, cursors) with ordinality w (name, cursor, place) cross join lateral (
-      select s.*, sum(coalesce(s.length, octet_length(s.view)) + octet_length(s.emitted)) over (
+    select w.place, s.index, greatest(s.before, (select floor from store where is_one)),
+      case
+        when w.is_brief and s.keeps_state then ''
+        when s.base is null then s.view
+        else $schema.apply_delta((select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view)
+      end, s.emitted
+    from unnest(names, cursors, only_states) with ordinality w (name, cursor, is_brief, place) cross join lateral (
+      select s.*, sum(octet_length(s.emitted) +
+        case when w.is_brief and s.keeps_state then 0 else coalesce(s.length, octet_length(s.view)) end) over (
         order by s.index rows between unbounded preceding and 1 preceding) earlier
       from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 100) s
     where coalesce(s.earlier, 0) < 1000000 order by w.place, s.index
