@@ -140,7 +140,10 @@ export class Shop {
         return await request(this.#client as Cluster);
       } catch (error) {
         const isRefused = error instanceof RequestFailed && error.status === 409 && Date.now() < endMs;
-        if (!isRefused || !/ is charging: it takes no events|cannot be read by this code/.test(error.message))
+        if (
+          !isRefused ||
+          !/ is charging: it accepts no events|cannot be read by this code/.test(error.message)
+        )
           throw error;
       } finally {
         this.#requests -= 1;

@@ -12,7 +12,7 @@ it('is paid, cancelled and refunded', async () => {
   const pay = () => node.send('order', 'o-17', { type: 'PAY', amount: 5 });
   await pay();
   await node.advance(0); // waits for the payment provider
-  await expect(pay()).rejects.toThrow('it takes SHIP, CANCEL, not PAY');
+  await expect(pay()).rejects.toThrow('it accepts SHIP, CANCEL, not PAY');
   await node.send('order', 'o-17', { type: 'CANCEL' });
   await node.advance(0);
   expect((await node.get('order', 'o-17'))?.value).toBe('refunded');

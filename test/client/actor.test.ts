@@ -63,7 +63,9 @@ test('an event that the state does not take is refused, with what it takes', asy
   expect(error).toBeInstanceOf(RequestFailed);
   expect((error as Error).stack, 'the stack leads to the caller').toMatch(/at (async )?refused/);
   expect(error).toMatchObject({ status: 409, applied: false, value: 'paid', takes: ['SHIP', 'CANCEL'] });
-  expect(String(error)).toContain('409 order refused is paid: it takes SHIP, CANCEL, not RETURN. It was not');
+  expect(String(error)).toContain(
+    '409 order refused is paid: it accepts SHIP, CANCEL, not RETURN. It was not',
+  );
   await actor.send({ type: 'SHIP' }, { ifUnchanged: paid });
   const late = actor.send({ type: 'RETURN' }, { ifUnchanged: paid });
   await expect(late).rejects.toMatchObject({ status: 412, applied: false, takes: undefined });

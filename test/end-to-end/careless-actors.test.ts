@@ -55,7 +55,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
     await send(type);
     await expect
       .poll(() => readActor(type), PATIENCE)
-      .toMatchObject({ status: 'error', error: expect.stringMatching(/deadline|has held the thread/) });
+      .toMatchObject({ status: 'error', error: expect.stringMatching(/deadline|blocked the thread/) });
   }
   for (const type of ['QUOTE', 'STRAY']) await send(type);
   await expect.poll(() => readActor('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });

@@ -10,7 +10,7 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 const ACTORS = ['--actors', 'test/support/hostile.ts', '--actors', 'test/support/bystander.ts'];
 const TIMEOUTS = ['--step-timeout-ms', '400', '--executor-timeout-ms', '1500'];
 const PATIENCE = { timeout: 100_000, interval: 150 };
-const HELD = 'it has held the thread for 1500 ms';
+const HELD = 'it blocked the thread for 1500 ms';
 const KILLED = 'it was ended by SIGKILL';
 
 /** Each offence with the reason of the suspension, the function on top of its stack, and the restarts that it costs. */

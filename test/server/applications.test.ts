@@ -153,7 +153,7 @@ it('refuses a machine of which only some schemas can be checked', () => {
   const typesOf = (events: object) =>
     new ActorTypes([{ name: 'cart', machine: cartWith({ events } as never) }]);
   expect(() => typesOf({ ADD: z.object({}), CLEAR: {} })).toThrow(
-    'schemas.events.CLEAR of cart is no Standard Schema',
+    'schemas.events.CLEAR of cart is not a Standard Schema',
   );
   expect(typesOf({ ADD: { type: 'object' } }).get('cart')?.schemas).toBeNull();
 });

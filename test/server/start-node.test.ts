@@ -53,7 +53,7 @@ it('runs machines inside another program, and remembers them', async () => {
   }
   await expect(node.send('order', 'o-1', { type: 'PAY', amount: 5 })).rejects.toMatchObject({
     name: 'ActorCallFailed',
-    message: 'order o-1 is paid: it takes SHIP, CANCEL, not PAY',
+    message: 'order o-1 is paid: it accepts SHIP, CANCEL, not PAY',
     status: 409,
     code: 14,
     applied: false,

@@ -211,7 +211,7 @@ export class Attempts {
   #limitTime(attempt: Attempt, timeoutMs: number): void {
     const { timers, types } = this.#host;
     timers.set(`timeout ${attempt.order.id}`, types.environment.scaleDelay(timeoutMs), () => {
-      const error = new Error(`${attempt.source.name} has not ended within ${timeoutMs} ms`);
+      const error = new Error(`${attempt.source.name} timed out after ${timeoutMs} ms`);
       this.#settle(attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
     });
   }

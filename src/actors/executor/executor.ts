@@ -161,7 +161,7 @@ export class Executor {
     if (this.#chart.snapshot.status !== 'active')
       return done({ failure: this.failure ?? 'the node has stopped', isLost: true });
     if (this.problem !== null) return done({ failure: this.problem, isLost: true });
-    if (this.#calls.size >= MAX_CALLS) return done({ failure: 'too many calls wait', isLost: true });
+    if (this.#calls.size >= MAX_CALLS) return done({ failure: 'too many calls are queued', isLost: true });
     const command = { type: 'call', id: this.createId(), method, argument } as const;
     this.#calls.set(command.id, { command, pings: this.#pings, done: done as PendingCall['done'] });
     this.#commands.push(command);
@@ -223,8 +223,7 @@ export class Executor {
     this.#link?.ping();
     this.#pings += 1;
     const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > CALL_MS);
-    for (const { command } of late)
-      this.#return(command.id, { failure: `it has not ended within ${CALL_MS} ms` });
+    for (const { command } of late) this.#return(command.id, { failure: `it timed out after ${CALL_MS} ms` });
   }
 
   #spawn(reportsTasks: boolean): void {

@@ -23,12 +23,12 @@ export class ProgressEncoder {
       this.#window = { endMs: nowMs + LIMIT.windowMs, events: 0, characters: 0, hasDropped: false };
     const window = this.#window;
     window.events += 1;
-    if (window.events > LIMIT.events) return this.#drop(`at most ${LIMIT.events} a second are allowed`);
+    if (window.events > LIMIT.events) return this.#drop(`at most ${LIMIT.events} per second are allowed`);
     if (typeof event.type !== 'string') return this.#drop('each needs a type');
     try {
       const text = richText(this.#codec.cleanErrors(event));
       if (window.characters + text.length > LIMIT.characters)
-        return this.#drop(`at most ${LIMIT.characters} characters a second are allowed`);
+        return this.#drop(`at most ${LIMIT.characters} characters per second are allowed`);
       window.characters += text.length;
       return text;
     } catch (error) {

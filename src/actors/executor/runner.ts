@@ -296,7 +296,7 @@ export class Runner {
       if (isForActor(report)) droppedIds.push(report.cause.eventId);
       else kept.push(report);
     }
-    const reason = `${formatName(name)} has more than ${MAX_EVENTS} events that wait; its invocations must send fewer`;
+    const reason = `${formatName(name)} has more than ${MAX_EVENTS} queued events; its invocations must send fewer`;
     kept.push({ type: 'fault', name, reason, source: from === null ? 'actor' : { key: from } });
     if (from !== null) this.#attempts.mute(name, from);
     // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
@@ -371,7 +371,7 @@ export class Runner {
       sandbox.isolate(() => {
         const fault = ms === undefined ? void call() : sandbox.limit(call, ms);
         if (fault == null) return;
-        const reason = `${formatName(actor)} fails: it has held the thread for ${ms} ms; let long work await something`;
+        const reason = `${formatName(actor)} fails: it blocked the thread for ${ms} ms; split long computations with await`;
         this.#report({ type: 'fault', name: actor, reason, stack: fault.stack, source: 'invocations' });
       });
       done += 1;

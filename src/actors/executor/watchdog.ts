@@ -175,7 +175,7 @@ async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
     sleep(STACK_MS),
   ]);
   isEnding = held.has(label);
-  const reason = `it has held the thread for ${timeoutMs} ms; let long work await something, or raise the executor timeout`;
+  const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
   if (isEnding) end({ reason, stack, label, isHeapFull: board.isHeapFull });
 }
 

@@ -288,10 +288,10 @@ export class ActorTypes {
 }
 
 function buildType(name: string, machines: readonly AnyStateMachine[], all: readonly Named[]): ActorType {
-  if (name === '') throw new UsageError('a type of actors has an empty name', 'give the machine an id');
+  if (name === '') throw new UsageError('an actor type has an empty name', 'give the machine an id');
   const versions = machines.toSorted((a, b) => (isLater(a.version ?? '', b.version ?? '') ? 1 : -1));
   if (new Set(versions.map(({ version }) => version ?? '')).size < versions.length) {
-    const advice = 'give each its own id, or its own "version" if they are versions of the same';
+    const advice = 'give each its own id, or its own "version" if they are versions of the same machine';
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;

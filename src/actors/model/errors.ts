@@ -51,7 +51,7 @@ export function preconditionFailed(text: string): HttpError {
 
 /** Returns the error for a watch stream that cannot resume, because the changes after `index` have been discarded. */
 export function changesGone(index: number): HttpError {
-  const text = `the changes after index ${index} are no longer known; read the present state, then watch from its Actorum-Index`;
+  const text = `the changes after index ${index} are no longer known; read the current state, then watch from its Actorum-Index`;
   return new HttpError(410, ERROR.abort, text);
 }
 

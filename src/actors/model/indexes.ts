@@ -50,7 +50,7 @@ const NAME = /^[a-z][\w-]{0,63}$/i;
 export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
   const given: unknown = machine.config.meta?.indexes ?? {};
   const example = 'write { customer: ({ context }) => context.customerId }';
-  if (!isFields(given)) throw new UsageError(`meta.indexes of ${type} is no object`, example);
+  if (!isFields(given)) throw new UsageError(`meta.indexes of ${type} is not an object`, example);
   const marks = new Map<string, string>();
   for (const [name, compute] of Object.entries<unknown>(given)) {
     if (!NAME.test(name))
@@ -59,7 +59,7 @@ export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
         'a name begins with a letter, and has up to 64 letters, digits, "_" and "-"',
       );
     if (typeof compute !== 'function')
-      throw new UsageError(`meta.indexes.${name} of ${type} is no function`, example);
+      throw new UsageError(`meta.indexes.${name} of ${type} is not a function`, example);
     marks.set(name, `${name}:${hash(0, JSON.stringify(listTerms(String(compute)))).toString(36)}`);
   }
   if (marks.size > MAX_INDEXES)
@@ -170,7 +170,7 @@ export function requireFilled(
     const filled = isMigrating ? countWith(mark, indexes.version) : countWith(mark);
     if (filled === countWith()) continue;
     const percent = Math.floor((100 * filled) / countWith());
-    const text = `the index ${name} of ${type} is being filled (${percent}% done); repeat the lookup later`;
+    const text = `the index ${name} of ${type} is being filled (${percent}% done); retry the query later`;
     throw new HttpError(503, ERROR.temporarilyUnavailable, text, { 'retry-after': '1' }, { filling: name });
   }
 }

@@ -44,7 +44,7 @@ export function readSchemas(name: string, machine: AnyStateMachine): Schemas | n
   const [wrong] = all.find(([, schema]) => !isSchema(schema)) ?? [];
   if (wrong === undefined) return { ...(input && { input }), ...(events && { events }) };
   throw new UsageError(
-    `schemas.${wrong} of ${name} is no Standard Schema`,
+    `schemas.${wrong} of ${name} is not a Standard Schema`,
     'write it with zod, valibot or the like',
   );
 }

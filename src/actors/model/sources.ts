@@ -90,9 +90,9 @@ export function checkSources(
     if (!promises.includes(name)) {
       const known =
         promises.length === 0 ? 'it has none' : `it has ${inWords([...new Set(promises)], 'and')}`;
-      const advice = `name a fromPromise of setup({ actors }), or the id of an invoke that has one in place; ${known}`;
+      const advice = `name a fromPromise of setup({ actors }), or the id of an invoke with an inline promise; ${known}`;
       throw new UsageError(
-        `meta.sources of ${id} has "${name}", which is no promise of that machine`,
+        `meta.sources of ${id} has "${name}", which is not a promise of that machine`,
         advice,
       );
     }

@@ -114,7 +114,7 @@ export class Codec {
     const where = `meta.classes.${name}`;
     const form = 'write { class, encode, decode }, where encode returns the data and decode takes it';
     if (typeof one !== 'function')
-      throw new UsageError(`${where} is no class`, `give it a class, or ${form}`);
+      throw new UsageError(`${where} is not a class`, `give it a class, or ${form}`);
     if (classOf(this.#byName.get(name) ?? given) !== one)
       throw new UsageError(`two classes have the name "${name}"`, 'give each its own name in meta.classes');
     const isComplete =
@@ -398,7 +398,7 @@ function checkContainer(value: object): Refused | null {
 
 function explainRefusal(value: unknown): string {
   if (value instanceof Refused) return value.what;
-  if (typeof value !== 'object' || value === null) return `it is a ${typeof value}; keep data in its place`;
+  if (typeof value !== 'object' || value === null) return `it is a ${typeof value}; store plain data instead`;
   if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
   if (isPlain(value)) return 'it has a symbol as a key; use a string';
   if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';

@@ -112,7 +112,7 @@ export class StepAttempts {
 
   #suspend(counted: Counted): void {
     const { job } = counted;
-    const reason = `${MAX_COUNTED_ATTEMPTS + 1} owners have begun this step, and none has finished it; it may end or block its process`;
+    const reason = `${MAX_COUNTED_ATTEMPTS + 1} owners started this step without finishing it; it may crash or block its process`;
     counted.attempts = 0;
     const isExternal = job.cause.type === 'message' && job.cause.message.isExternal;
     if (job.actor.row === null || isExternal) job.fault = { reason };

@@ -51,7 +51,7 @@ export class BackPressure {
     this.#senders.set(key, sender);
     if (this.#logged.has(receiver)) return;
     this.#logged.add(receiver);
-    const text = `too many events wait for ${formatName(receiver)}, so the actors that send it more wait, too`;
+    const text = `too many events wait for ${formatName(receiver)}, so its senders are being held back`;
     notify({ kind: 'full mailbox', actor: receiver, text });
   }
 

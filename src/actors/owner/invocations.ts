@@ -395,7 +395,7 @@ export class Invocations {
       // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
       return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
     } else if (countCrashes(invocation) >= MAX_CRASHES) {
-      const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners have ended soon after they started it, so it may kill its process`;
+      const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners crashed soon after starting it, so it may kill its process`;
       return submit(actor.name, { type: 'suspend', reason, source: 'invocations' });
     } else if (probationWeight(invocation) > 1) return this.#addSuspect(open);
     this.#slots.enqueue(open, sinceMs);

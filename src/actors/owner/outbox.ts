@@ -218,17 +218,17 @@ export class Outbox {
     if (mailbox.logged.has(reason)) return;
     mailbox.logged.add(reason);
     const advice = isExternal
-      ? 'Retry the actor when it can take the event'
-      : 'Deploy code that knows the event';
-    const text = `${formatName(to)} keeps an event from ${formatName(from)} as undelivered: ${reason}. ${advice}, or discard it`;
-    this.#host.notify({ kind: 'undelivered event', actor: to, text });
+      ? 'Retry the actor when it can accept the event'
+      : 'Deploy code that handles the event';
+    const text = `${formatName(to)} keeps an event from ${formatName(from)} as a dead letter: ${reason}. ${advice}, or discard it`;
+    this.#host.notify({ kind: 'dead letter', actor: to, text });
   }
 
   #logLoss({ to, waiting, undelivered }: Mailbox, discarded: MailboxChange['discarded']): void {
     const count = undelivered + (discarded === 'all' ? waiting : 0);
     if (count === 0) return;
-    const text = `${formatName(to)} is deleted with ${counted(count, 'undelivered event')}`;
-    this.#host.notify({ kind: 'undelivered event', actor: to, text });
+    const text = `${formatName(to)} is deleted with ${counted(count, 'dead letter')}`;
+    this.#host.notify({ kind: 'dead letter', actor: to, text });
   }
 
   #isFull(name: string): boolean {

@@ -28,13 +28,13 @@ export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage
  * Builds a retryable error for use during a rolling deploy, when a worker with different code may soon own the actor.
  */
 export function buildDeployError(fault: string): Refusal {
-  const text = `${fault}. Another worker has other code, so repeat the request until the deploy has ended`;
+  const text = `${fault}. Another worker runs different code, so retry when the deploy has finished`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
 /** Builds the retryable error for an event that only another process's version of the machine can handle. */
 export function buildUnknownEventError(type: string, event: string): Refusal {
-  return buildDeployError(`this version of the machine ${type} does not take ${event}`);
+  return buildDeployError(`this version of the machine ${type} does not accept ${event}`);
 }
 
 /** Turns a rejection into a retryable error if a rolling deploy runs and another process's code may accept it. */

@@ -163,7 +163,7 @@ export class Turns {
       complete(job, job.cause, HELD);
       this.#backPressure.holdMessage(actor.name, receiver);
     } else {
-      const text = `too many events wait for ${formatName(receiver)}; repeat the request later`;
+      const text = `too many events wait for ${formatName(receiver)}; retry later`;
       complete(job, job.cause, refuse(ERROR.temporarilyUnavailable, text, { isBusy: true }));
     }
     queue.schedule(actor);
@@ -321,8 +321,10 @@ export class Turns {
     if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
     const isFlooded = actor.isSlow || actor.queue.length * actor.stepMs > SWEEP_MS;
     if (isFlooded)
-      return refuse(code, `${title} gets events faster than it takes them; send fewer`, { isBusy: true });
-    return refuse(code, `the executor had no time for ${title}; repeat the request`);
+      return refuse(code, `${title} is receiving events faster than it can process them; reduce the rate`, {
+        isBusy: true,
+      });
+    return refuse(code, `the executor was too busy to run ${title}; retry the request`);
   }
 
   /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */
@@ -377,7 +379,7 @@ export class Turns {
 
   /** Ends all jobs of an actor that is moving to another process, so that the handover does not wait for user code. */
   #evict(actor: LoadedActor): void {
-    const text = `${formatName(actor.name)} is moving to another worker; repeat the request`;
+    const text = `${formatName(actor.name)} is moving to another worker; retry the request`;
     this.#abandonTurn(actor);
     this.#removeJobs(actor, ({ cause, request }) => {
       if (cause.type === 'attempt')

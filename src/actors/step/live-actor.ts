@@ -341,7 +341,9 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.#microsteps += 1;
     if (this.#microsteps <= MAX_MICROSTEPS) return;
     this.fail(
-      new Error(`it takes more than ${MAX_MICROSTEPS} transitions at once, and probably never rests`),
+      new Error(
+        `it takes more than ${MAX_MICROSTEPS} transitions at once, which is probably an infinite loop`,
+      ),
     );
   }
 
@@ -425,7 +427,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   addressOf(value: object): (Address & readonly string[]) | undefined {
     if (Object(value) !== value)
       throw new Error(
-        `it sends an event to ${String(value)}, which is no actor ref; system.get('type/id') gives one`,
+        `it sends an event to ${String(value)}, which is not an actor ref; system.get('type/id') gives one`,
       );
     if (ADDRESS in value) return value[ADDRESS] as never;
     const host = xstate.hostOf(value);

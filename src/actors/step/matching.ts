@@ -298,7 +298,9 @@ function buildUnclear(old: Declaration, candidates: readonly Declaration[]): Unc
       : `it is unclear whether its running ${formatDeclaration(old)} has become the ${candidates.map(formatDeclaration).join(' or the ')}`;
   const heir = old.kind === 'after' ? first?.id : (first?.name ?? `ID OF THE NEW ${old.kind.toUpperCase()}`);
   const choice =
-    first === undefined ? 'null } to stop it' : `${JSON.stringify(heir)} } to go on, or with null to stop it`;
+    first === undefined
+      ? 'null } to stop it'
+      : `${JSON.stringify(heir)} } to continue it, or with null to stop it`;
   return new Unclear(
     `${problem}: let the migration of a later version return running: { ${JSON.stringify(old.id)}: ${choice}`,
   );

@@ -346,7 +346,7 @@ function runMachine(
       isIgnored = !(delivery?.run() ?? (isResumed || isStored(cause, upgrade.hasChanged, hasStarted)));
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
-        const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not take ${event?.type}`;
+        const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not accept ${event?.type}`;
         return { type: 'step.unknown', reason, isRefused: true, event };
       }
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
@@ -564,7 +564,7 @@ function buildRefusal(
   const title = formatName(name);
   const shown = ran?.type === 'step.ignored' ? ran.row : row;
   if (shown === null && ran === null) {
-    const advice = cause === 'send' ? '; its type asks for explicit creation, so create it with PUT' : '';
+    const advice = cause === 'send' ? '; its type requires explicit creation, so create it with PUT' : '';
     return refuse(ERROR.keyDoesNotExist, `${title} does not exist${advice}`);
   }
   const { value = null, status = 'error', output } = shown === null ? {} : parseView(shown);
@@ -574,7 +574,9 @@ function buildRefusal(
   if (cause === 'create') return refused(`${title} exists already`);
   if (status === 'paused') return refused(`${title} is paused; resume it first`);
   if (cause === 'retry')
-    return refused(`${title} is not suspended and can take no dead letter, so there is nothing to retry`);
+    return refused(
+      `${title} is not suspended and has no dead letters to redeliver, so there is nothing to retry`,
+    );
   if (status === 'done' && cause !== 'send')
     return refused(`${title} is done, so there is nothing to ${cause}`);
   if (status === 'error')
@@ -584,10 +586,10 @@ function buildRefusal(
   const event = String(ran?.event?.type);
   const where = status === 'active' ? stateText(value) || status : status;
   const why = takes.includes(event)
-    ? `a condition refuses this ${event}`
+    ? `a guard refuses this ${event}`
     : takes.length === 0
-      ? 'it takes no events'
-      : `it takes ${takes.join(', ')}, not ${event}`;
+      ? 'it accepts no events'
+      : `it accepts ${takes.join(', ')}, not ${event}`;
   return refused(`${title} ${row === null ? 'does not exist, and would start as' : 'is'} ${where}: ${why}`);
 }
 

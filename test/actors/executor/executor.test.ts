@@ -212,7 +212,7 @@ it('fails a call whose promise never settles', () => {
   while (schedule.runNext(29_000));
   expect(results).toEqual([]);
   while (schedule.runNext(31_000));
-  expect(results).toEqual([{ failure: 'it has not ended within 30000 ms' }]);
+  expect(results).toEqual([{ failure: 'it timed out after 30000 ms' }]);
 });
 
 describe('while the executor is held', () => {
@@ -266,7 +266,7 @@ describe('actors take turns', () => {
     expect(steps.join()).not.toContain('t/slow,t/slow');
     const refused = flood.flat().filter(({ code }) => code !== undefined);
     expect(new Set(refused.map(({ text }) => text))).toEqual(
-      new Set(['t slow gets events faster than it takes them; send fewer']),
+      new Set(['t slow is receiving events faster than it can process them; reduce the rate']),
     );
     expect(refused.length + steps.filter((name) => name === 't/slow').length).toBe(40);
   });
@@ -420,7 +420,7 @@ describe('a burst of events from an invocation or an action', () => {
     owner.begin('t/a', event('ACT'));
     await owner.run(20);
     expect(owner.readActor('t/a')).toMatchObject({ status: 'error' });
-    expect(owner.notices).toEqual([expect.stringContaining('more than 100000 events that wait')]);
+    expect(owner.notices).toEqual([expect.stringContaining('more than 100000 queued events')]);
     expect(taken).toEqual([]);
   });
 
@@ -579,7 +579,7 @@ describe('a step that ends each of its owners', () => {
       expect(world.runs).toBe(MAX_COUNTED_ATTEMPTS + 1);
       expect(['a', 'bad', 'z'].map((id) => owner.readActor(`t/${id}`))).toMatchObject([
         { status: 'active', context: { hits: 1 } },
-        { status: 'error', output: expect.stringContaining('5 owners have begun this step') },
+        { status: 'error', output: expect.stringContaining('5 owners started this step') },
         { status: 'active', context: { hits: 1 } },
       ]);
       world.isFixed = true;

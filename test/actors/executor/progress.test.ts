@@ -10,6 +10,6 @@ it.each([
   const encoder = new ProgressEncoder(new Codec(), (problem) => problems.push(problem));
   const sent = Array.from({ length: fitting + 5 }, () => encoder.encode({ type: 'token', text }, 0));
   expect(sent.filter((one) => one !== null)).toHaveLength(fitting);
-  expect(problems).toEqual([expect.stringContaining('a second are allowed')]);
+  expect(problems).toEqual([expect.stringContaining('per second are allowed')]);
   expect(encoder.encode({ type: 'token', text }, 1000)).not.toBeNull();
 });

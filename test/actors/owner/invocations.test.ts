@@ -294,7 +294,7 @@ describe('retries', () => {
     await owner.run(2000);
     expect(calls).toHaveLength(4);
     expect(owner.readActor('t/1')?.context).toEqual({
-      error: 'TimeoutError: t/a has not ended within 100 ms',
+      error: 'TimeoutError: t/a timed out after 100 ms',
     });
   });
 
@@ -339,8 +339,8 @@ describe('retries', () => {
 });
 
 it.each([
-  [{ chrage: {} }, 'meta.sources of t has "chrage", which is no promise', 'it has charge'],
-  [{ listen: {} }, '"listen", which is no promise', 'name a fromPromise'],
+  [{ chrage: {} }, 'meta.sources of t has "chrage", which is not a promise', 'it has charge'],
+  [{ listen: {} }, '"listen", which is not a promise', 'name a fromPromise'],
   [{ charge: { timeout: 5 } }, 'meta.sources.charge of t has the unknown option "timeout"', 'timeoutMs'],
   [{ charge: { concurrency: 0 } }, 'meta.sources.charge.concurrency of t is 0', 'a whole number from 1'],
   [{ charge: { timeoutMs: '5s' } }, 'timeoutMs of t is "5s"', 'milliseconds'],

@@ -157,7 +157,7 @@ describe('an event that the machine does not know', () => {
     await tell(owner, 'OLD', 'NEW');
     await owner.ask('inbox/a', { type });
     expect(owner.notices.slice(1)).toEqual(
-      type === 'remove' ? ['inbox a is deleted with 1 undelivered event'] : [],
+      type === 'remove' ? ['inbox a is deleted with 1 dead letter'] : [],
     );
     await tell(owner, 'NEWER');
     await owner.failover(teller, inbox(['NEW', 'NEWER']));

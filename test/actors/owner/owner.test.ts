@@ -54,12 +54,12 @@ describe('requests', () => {
   it('refuses an event that the state does not take, says what it takes, and creates nothing', async () => {
     const owner = new MemoryOwner([order]);
     expect((await owner.send('order/a', { type: 'PAY', amount: 0 })).text).toBe(
-      'order a does not exist, and would start as open: a condition refuses this PAY',
+      'order a does not exist, and would start as open: a guard refuses this PAY',
     );
     expect(owner.readActor('order/a')).toBeNull();
     await owner.send('order/a', { type: 'PAY', amount: 5 });
     expect((await owner.send('order/a', { type: 'PAY', amount: 5 })).text).toBe(
-      'order a is paid: it takes SHIP, CANCEL, not PAY',
+      'order a is paid: it accepts SHIP, CANCEL, not PAY',
     );
   });
 
@@ -102,7 +102,7 @@ describe('requests', () => {
     });
     expect(owner.readActor('t/a')).toMatchObject({ value: 'sent', status: 'done' });
     expect((await owner.create('t/a', {})).text).toBe('t a exists already');
-    expect((await owner.send('t/a', GO)).text).toBe('t a is done: it takes no events');
+    expect((await owner.send('t/a', GO)).text).toBe('t a is done: it accepts no events');
   });
 
   it('creates no actor of an explicit type by an event', async () => {
@@ -495,7 +495,7 @@ describe('timers', () => {
     const owner = new MemoryOwner([lease]);
     await owner.create('t/a');
     owner.wallMs += 5000;
-    expect((await owner.send('t/a', { type: 'RENEW' })).text).toBe('t a is free: it takes no events');
+    expect((await owner.send('t/a', { type: 'RENEW' })).text).toBe('t a is free: it accepts no events');
   });
 
   it('all fire when more than a batch are due at once', async () => {

@@ -167,7 +167,7 @@ async function compare(
     expect(owner.rows.has(NAME), `${where}: ${owner.notices}`).toBe(true);
     load(live, owner.rows.get(NAME)?.[1] as never);
     expect(
-      owner.notices.filter((text) => !hasWithheld || !text.includes('as undelivered')),
+      owner.notices.filter((text) => !hasWithheld || !text.includes('as a dead letter')),
       where,
     ).toEqual([]);
     expect(describe(live.root as never), where).toBe(describe(stock as never));

@@ -246,8 +246,8 @@ it('neither shows nor matches the fields that the hook hides', async () => {
 });
 
 it.each([
-  [['owner'], 'meta.indexes of account is no object'],
-  [{ owner: 'context.owner' }, 'meta.indexes.owner of account is no function'],
+  [['owner'], 'meta.indexes of account is not an object'],
+  [{ owner: 'context.owner' }, 'meta.indexes.owner of account is not a function'],
   [{ 'a b': () => 1 }, 'has the name "a b"'],
 ])('refuses the indexes %j at the start', (indexes, text) => {
   expect(() => new ActorTypes([{ name: 'account', machine: account(indexes as never).account }])).toThrow(
