@@ -204,7 +204,10 @@ await build({
   format: 'cjs',
   outExtension: { '.js': '.cjs' },
 });
-writeFileSync('dist/client.d.cts', "export * from './types/src/client/index.js';\n");
+writeFileSync(
+  'dist/client.d.cts',
+  "import client = require('./types/src/client/index.js');\nexport = client;\n",
+);
 
 // Next.js copies only the files that it finds by reading the code. This module never runs. It names the files whose
 // paths a node computes: its own, and the addon of LMDB.

@@ -47,7 +47,10 @@ await esbuild.build(options);
 // Jest cannot require an ES module.
 await esbuild.build({ ...options, format: 'cjs', outExtension: { '.js': '.cjs' } });
 writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-writeFileSync(join(folder, 'index.d.cts'), "export * from './types/src/client/index.js';\n");
+writeFileSync(
+  join(folder, 'index.d.cts'),
+  "import client = require('./types/src/client/index.js');\nexport = client;\n",
+);
 copyFileSync('src/client/README.md', join(folder, 'README.md'));
 copyFileSync('LICENSE', join(folder, 'LICENSE'));
 

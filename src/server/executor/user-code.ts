@@ -1,3 +1,4 @@
+import { dirname, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ExecutorProcess, type ProcessListener } from '../../actors/executor/child-process.ts';
 import { findChangeOnDisk, findReplacedFile } from '../../actors/executor/code-version.ts';
@@ -99,7 +100,8 @@ export async function runInChildProcess(
     guard.executor.notices.subscribe((notice) => logNotice(log, notice));
     guard.executor.failures.subscribe((reason) => main.executor.fail(reason));
   }
-  const own = fileURLToPath(new URL('.', import.meta.url));
+  // With `new URL('.', import.meta.url)`, Next.js would parse and copy every file of this directory.
+  const own = dirname(fileURLToPath(import.meta.url)) + sep;
   return {
     types: buildOutlinedTypes(main.loaded.outline),
     executor: main.executor,
