@@ -14,15 +14,20 @@ const PARALLEL_READS = 32;
 
 /** Hashes all modules that this process has loaded. It uses the inspector, as Node.js has no API that lists ES modules. */
 export function readLoadedVersion(): Promise<CodeVersion> {
-  const files = new Set(Object.keys(createRequire(import.meta.url).cache));
+  const files = new Set(Object.keys(createRequire(import.meta.url).cache).map(toPath));
   const session = new Session();
   session.connect();
-  session.on('Debugger.scriptParsed', ({ params: { url } }) =>
-    files.add(url.startsWith('file:') ? fileURLToPath(url) : url),
-  );
+  session.on('Debugger.scriptParsed', ({ params: { url } }) => files.add(toPath(url)));
   session.post('Debugger.enable');
   session.disconnect();
   return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER.test(file)));
+}
+
+/** On Node 20, tsx gives a CommonJS file that an ES module imports a data URL, which ends with its path. */
+function toPath(id: string): string {
+  if (id.startsWith('file:')) return fileURLToPath(id);
+  if (!id.startsWith('data:')) return id;
+  return new URLSearchParams(id.slice(id.lastIndexOf('?'))).get('filePath') ?? id;
 }
 
 /**
