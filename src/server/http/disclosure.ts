@@ -243,6 +243,19 @@ export class StreamDisclosure {
     };
   }
 
+  /**
+   * Returns the earliest step whose past progress events a stream may replay. A client can make up its serial, so it
+   * gets none from before the step at which its stream begins.
+   * @param start the index after which the stream begins
+   */
+  async findFirstReplayed(start: number): Promise<number> {
+    const { caller, type, id } = this.#read;
+    if (caller.ask === null) return 0;
+    const { outcome } = await caller.actors.read(type.name, id, null);
+    if (outcome.type !== 'look_ok') throw failure(outcome);
+    return Math.min(outcome.written || start, start);
+  }
+
   /** Returns the cursor from which the client can resume the stream after `index`. */
   cursorOf(index: number): string {
     // Do not sign the index of an old step: its cursor would give access to later steps without `history` permission.

@@ -109,7 +109,9 @@ async function prepareAdmitted(
   serial: number | null = null,
 ): Promise<ActorStream> {
   const [{ index, open }, disclosure] = await StreamDisclosure.open(read, since);
+  const firstReplayed = serial ? await disclosure.findFirstReplayed(index) : 0;
   const isWanted = (progress: ProgressEvent, isPast: boolean) => {
+    if (isPast && progress.index < firstReplayed) return false;
     // Whatever follows a step that the client lacks is new to it.
     if (serial !== null && progress.index > index) return true;
     return serial ? progress.serial > serial : !isPast;
