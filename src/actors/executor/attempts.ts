@@ -182,9 +182,10 @@ export class Attempts {
       timers,
       settle: (result) => this.#settle(attempt, result),
       startLogic: () => {
+        // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
+        self.on('*', (event) => this.#reportProgress(attempt, event));
         actor.refs.connect(live, self);
         if (source.isPromise) xstate.identify(self, child.key, child.key);
-        self.on('*', (event) => this.#reportProgress(attempt, event));
         return xstate.startWork(self, logic);
       },
     });

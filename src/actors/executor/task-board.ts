@@ -30,6 +30,7 @@ export class TaskBoard {
   }
 
   beginTask(): void {
+    this.isRuntimeWork = false;
     this.#tasks = (this.#tasks % 2 ** 30) + 1;
     Atomics.store(this.#numbers, TASK_NUMBER, this.#tasks);
   }

@@ -281,7 +281,12 @@ export class ActorTypes {
       states: listStates(root).map((node) => [node.id, node.path, node.type, describeState(node)]),
       spawns: describeSpawns(machine),
       systemIds: listSpawns(machine).flatMap(({ systemId }) => systemId ?? []),
-      actors: Object.entries(implementations.actors).map(([name, logic]) => [name, machineOf(logic)?.id]),
+      actors: Object.entries(implementations.actors).map(([name, logic]) => [
+        name,
+        machineOf(logic)?.id,
+        // A reducer has no `start`. If a deploy gives it one, its stored children become invocations.
+        typeof (logic as AnyActorLogic | undefined)?.start,
+      ]),
       classes: Object.keys((config.meta as DurableMeta | undefined)?.classes ?? {}),
     };
   }

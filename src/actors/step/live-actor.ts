@@ -466,14 +466,16 @@ export class LiveActor implements xstate.SystemHost, Refs {
       const address = this.addressOf(one);
       if (address === undefined) return one;
       const own = address[0] === this.name ? this.findActor(address[1]) : undefined;
-      return own ?? (this.phase === 'ended' ? this.#remember(one as Actor) : this.refOf(address));
+      return own ?? (this.phase === 'ended' ? this.#remember(one as Actor, address) : this.refOf(address));
     });
   }
 
   /** Returns the first ref seen with this `sessionId`. Refs are held weakly, because a callback may run for days. */
-  #remember(ref: Actor): object {
+  #remember(ref: Actor, [name]: Address): object {
     this.#later ??= new Map();
-    const known = this.#remote?.get(ref.sessionId) ?? this.#later.get(ref.sessionId)?.deref();
+    // Without its row, a copy decodes refs to its own children as remote ones, which have no snapshot.
+    const remote = name === this.name && !(ADDRESS in ref) ? undefined : this.#remote?.get(ref.sessionId);
+    const known = remote ?? this.#later.get(ref.sessionId)?.deref();
     if (known !== undefined) return known;
     this.#later.set(ref.sessionId, new WeakRef(ref));
     if (this.#later.size % SWEEP_EVERY === 0)

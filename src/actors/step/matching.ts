@@ -225,11 +225,11 @@ class Matcher {
   }
 
   /**
-   * Reports whether minified timers that look alike may have taken each other's delays. If the delays 1 and 2 become 2
-   * and 3, then 2 probably belongs to another function now.
+   * Reports whether timers whose functions look alike may have taken each other's delays. If the delays 1 and 2 become
+   * 2 and 3, then 2 probably belongs to another function now.
    */
   #mayHaveShifted(old: Declaration, next: Declaration): boolean {
-    if (!old.isOpaque) return false;
+    if (!old.hasCode) return false;
     const listDelays = (all: readonly Declaration[], like: Declaration) =>
       all
         .filter(

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest';
+import { type AnyEventObject, fromPromise, setup } from 'xstate';
 import { ProgressEncoder } from '../../../src/actors/executor/progress.ts';
 import { Codec } from '../../../src/actors/model/values.ts';
+import { MemoryOwner } from '../memory-owner.ts';
 
 it.each([
   ['events', '', 10_000],
@@ -12,4 +14,18 @@ it.each([
   expect(sent.filter((one) => one !== null)).toHaveLength(fitting);
   expect(problems).toEqual([expect.stringContaining('per second are allowed')]);
   expect(encoder.encode({ type: 'token', text }, 1000)).not.toBeNull();
+});
+
+it('drops the progress of an attempt that has timed out, while its retry runs', async () => {
+  const emitters: ((event: AnyEventObject) => void)[] = [];
+  const answer = fromPromise(({ emit }) => new Promise(() => emitters.push(emit)));
+  const meta = { sources: { answer: { timeoutMs: 60_000, retries: 1 } } };
+  const chat = setup({ actors: { answer } }).createMachine({ id: 't', meta, invoke: { src: 'answer' } });
+  const published: string[] = [];
+  const owner = new MemoryOwner([chat], {}, { publishProgress: ({ event }) => published.push(event) });
+  await owner.create('t/a');
+  await owner.run(90_000);
+  for (const [attempt, emit] of emitters.entries()) emit({ type: 'token', attempt });
+  await owner.settle();
+  expect(published).toEqual(['{"type":"token","attempt":1}']);
 });

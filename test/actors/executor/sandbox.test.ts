@@ -121,3 +121,10 @@ it('does not count loading and saving against the deadline of a step', () => {
     console.log(stack.includes('at action'))`;
   expect(run(false, code)).toEqual([0, 'true\n']);
 });
+
+it('gives a step its own deadline after the runtime has recorded a late one', () => {
+  const code = `
+    sandbox.chargeTo('runtime');
+    console.log(sandbox.as(task, () => sandbox.chargeTo('user')))`;
+  expect(run(false, code)).toEqual([0, 'user\n']);
+});

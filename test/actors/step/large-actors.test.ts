@@ -7,6 +7,7 @@ import {
   enqueueActions,
   fromCallback,
   fromPromise,
+  fromTransition,
   raise,
   sendTo,
   setup,
@@ -126,6 +127,39 @@ it('an invocation decodes neither the root nor its siblings', async () => {
   const context = () => ({ probe: probe.create('root') });
   await new MemoryOwner([machineOf({ meta: probe.meta, context, invoke }, { call })]).create('t/a');
   expect(seen.slice(1)).toEqual([[1], [2]]);
+});
+
+it('an invocation can read a child that only a sibling has referred to', async () => {
+  const seen: unknown[] = [];
+  const call = fromCallback(({ input, receive }: Args) => {
+    input.send({ type: 'HELLO' });
+    receive(({ ref }: Args) => seen.push(ref.getSnapshot().context));
+  });
+  const holder = machineOf({ id: 'holder', context: ({ input }: Args) => ({ input }) });
+  const context = ({ spawn }: Args) => {
+    const inner = spawn('holder', { input: 1 });
+    return { inner, outer: spawn('holder', { input: inner }), idle: spawn('idle') };
+  };
+  const show = sendTo('call', ({ context }: Args) => ({ type: 'SHOW', ref: context.inner }));
+  const invoke = { id: 'call', src: 'call', input: ({ context }: Args) => context.outer };
+  const states = { idle: { on: { NEXT: 'calling' } }, calling: { invoke, on: { NEXT: { actions: show } } } };
+  const idle = fromCallback(() => {});
+  const owner = new MemoryOwner([machineOf({ context, initial: 'idle', states }, { call, holder, idle })]);
+  await owner.create('t/a');
+  for (const type of ['NEXT', 'NEXT']) await owner.send('t/a', { type });
+  expect([seen, owner.notices]).toEqual([[{ input: 1 }], []]);
+});
+
+it('a reducer that a deploy turns into a callback starts with the next step', async () => {
+  const seen: unknown[] = [];
+  const invoke = ['audit', 'idle'].map((src) => ({ id: src, src }));
+  const on = { NOTE: { actions: sendTo('audit', { type: 'NOTE' }) } };
+  const withAudit = (audit: object) => machineOf({ invoke, on }, { audit, idle: fromCallback(() => {}) });
+  const owner = new MemoryOwner([withAudit(fromTransition((state) => state, {}))]);
+  await owner.create('t/a');
+  await owner.restart(withAudit(fromCallback(({ receive }) => receive((event) => seen.push(event)))));
+  await owner.send('t/a', { type: 'NOTE' });
+  expect(seen).toEqual([{ type: 'NOTE' }]);
 });
 
 it('a machine that finishes stops all of its many children, and keeps their refs', async () => {

@@ -260,9 +260,13 @@ describe('running work', () => {
   const [remind, warn] = [{ actions: () => 'remind' }, { actions: () => 'warn' }];
   const UNCLEAR = expect.stringContaining('it is unclear whether');
 
+  const [mail2, mail3] = ['Still there?', 'Last call'];
+  const [second, third] = [{ actions: () => String(mail2) }, { actions: () => String(mail3) }];
+
   it.each([
     ['delays that swap', { 1: 'x', 2: 'y' }, { 1: 'y', 2: 'x' }, '2.t.a 1.t.a'],
     ['delays that shift', { 1: remind, 2: warn }, { 2: remind, 3: warn }, '2.t.a 3.t.a'],
+    ['delays that shift between numbered names', { 1: second, 2: third }, { 2: second, 3: third }, UNCLEAR],
     [
       'equal reminders',
       { 1: { actions: 'r' }, 2: { actions: 'r' } },

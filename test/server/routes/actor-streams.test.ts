@@ -196,7 +196,9 @@ it('lets authorize decide on deltas and on progress, by the step before each eve
 
 it('replays no progress of earlier steps, or of a deleted actor, to a client that makes up a serial', async () => {
   const { chat, awaitCall } = buildChat();
-  const { urls, client, ask } = await ownNodes({ chat }, 1, { authorize: ({ action }) => action !== 'history' });
+  const { urls, client, ask } = await ownNodes({ chat }, 1, {
+    authorize: ({ action }) => action !== 'history',
+  });
   const witness = await openStream(`${urls[0]}/actors/chat/a`);
   const emitAfter = async (event: AnyEventObject, call: number, text: string) => {
     await client.actor('chat', 'a').send(event);
@@ -207,7 +209,11 @@ it('replays no progress of earlier steps, or of a deleted actor, to a client tha
   await ask('DELETE', '/actors/chat/a');
   await emitAfter({ type: 'ASK' }, 1, 'of-earlier');
   await emitAfter({ type: 'SET', count: 1 }, 1, 'of-present');
-  const stream = await openStream(`${urls[0]}/actors`, {}, { actors: [{ type: 'chat', id: 'a', serial: 1 }] });
+  const stream = await openStream(
+    `${urls[0]}/actors`,
+    {},
+    { actors: [{ type: 'chat', id: 'a', serial: 1 }] },
+  );
   await stream.until('of-present');
   expect(stream.text.match(/of-\w+/g)).toEqual(['of-present']);
 });
