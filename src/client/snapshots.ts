@@ -165,7 +165,7 @@ export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> exte
 
 /** What nodes add to each snapshot of a history. */
 export type SentCause = Pick<HistoryStep, 'time' | 'cause' | 'event'> &
-  Partial<Pick<HistoryStep, 'from' | 'ignored'>>;
+  Partial<Pick<HistoryStep, 'from' | 'ignored' | 'deferred'>>;
 
 /** A step in the history of an actor: its cause, and the snapshot after it. */
 export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
@@ -176,6 +176,8 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
   readonly from: string | undefined;
   /** The state did not take the event of this `message`. */
   readonly ignored: boolean;
+  /** True if the step has shared its save with the next one. Its `context` is then still the previous one. */
+  readonly deferred: boolean;
   readonly event:
     | EventFrom<M>
     | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
@@ -188,6 +190,7 @@ export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends Ac
     this.cause = sent.cause;
     this.from = sent.from;
     this.ignored = sent.ignored === true;
+    this.deferred = sent.deferred === true;
     this.event = revive(sent.event);
     this.followsGap = followsGap;
   }

@@ -15,7 +15,7 @@ export type Notice = {
     | 'unreadable message'
     | 'failed actor'
     | 'executor'
-    | 'undelivered event'
+    | 'dead letter'
     | 'full mailbox'
     | 'actor log'
     | 'handover'

@@ -9,7 +9,7 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 /** Wide and large actors on a real node with an executor, across `kill -9`. */
 
 const PATIENCE = { timeout: 200_000, interval: 500 };
-const SIZE = SOAK ? 1000 : 150;
+const SIZE = SOAK ? 1000 : 200;
 
 describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
   it(`${SIZE} child machines and a context at the size limit survive kill -9`, {

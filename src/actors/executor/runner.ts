@@ -8,14 +8,15 @@ import { listInvocations, parseDetails } from '../model/record.ts';
 import { describeError, plainText } from '../model/values.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { createIdleContext, type StepContext } from '../step/live-actor.ts';
-import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
+import { holdsMessage, type InvocationUpdate, isDeferred, writesOf } from '../step/result.ts';
 import { type Cause, type Fault, formatName, step } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
 import type { ErrorOrigin, RunnerHost } from './ports.ts';
-import type { Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+import type { Command, HeldEvent, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+import { maySaveTogether, SharedSave } from './shared-save.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
 const TURN_MS = 10;
@@ -37,6 +38,8 @@ export class Runner {
   readonly #attempts: Attempts;
   /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
   readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
+  /** The ids of the results that have failed to share a save, and must each be saved alone. */
+  readonly #unshared = new Set<number>();
   readonly #eventCounts = new TransientMap<string, number>();
   /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
   readonly #actionFloods = new Map<string, number>();
@@ -121,7 +124,8 @@ export class Runner {
       let { row } = turn;
       /** The idempotency keys of the external events that this turn has applied. The node does not know them yet. */
       const usedKeys: string[] = [];
-      for (const order of turn.steps) {
+      let open: SharedSave | undefined;
+      for (const [position, order] of turn.steps.entries()) {
         if (wallMs() > order.startByMs) return;
         const key = order.cause.type === 'message' ? keyOfMessage(order.cause.message) : null;
         if (key !== null && usedKeys.includes(key.clientId)) {
@@ -129,10 +133,18 @@ export class Runner {
           continue;
         }
         const before = row;
-        const run = (fault: Fault | null) => this.#runStep(turn, before, { ...order, fault }, showsEvents);
-        repeat = (fault) => done.push(run(fault));
+        const group = this.#joinGroup(open, row, order, turn.steps[position + 1]);
+        const run = (fault: Fault | null) =>
+          this.#runStep(turn, before, { ...order, fault }, showsEvents, group);
+        repeat = (fault) => {
+          if (open !== undefined) this.#dissolve(open, done);
+          else done.push({ ...run(fault), durationMs: nowMs() - beganMs });
+        };
         const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
+        if (open !== undefined && report.kind !== 'stepped') return this.#dissolve(open, done);
         done.push(report);
+        open = isDeferred(report) ? group : undefined;
+        if (open !== undefined) continue;
         if (key !== null && report.kind === 'stepped') usedKeys.push(key.clientId);
         const { row: after = before } = writesOf(report);
         row = after;
@@ -148,10 +160,36 @@ export class Runner {
     if (fault !== null) {
       tracer?.interrupted();
       repeat?.(fault);
-      const last = reports.findLast(({ length }) => length > 0) as StepReport[];
-      last.push({ ...(last.pop() as StepReport), durationMs: nowMs() - beganMs });
     }
     this.#report({ type: 'steps', turns: reports });
+  }
+
+  /** Returns the group in which a step may share its save: the open one, a new one, or none. */
+  #joinGroup(
+    open: SharedSave | undefined,
+    row: ActorRow | null,
+    order: StepOrder,
+    next: StepOrder | undefined,
+  ): SharedSave | undefined {
+    const member = this.#findSharable(row, order);
+    if (row === null || member === undefined) return undefined;
+    const group = open ?? new SharedSave(row, this.#host.nowMs);
+    group.members.push(member);
+    group.next = next && this.#findSharable(row, next);
+    return group;
+  }
+
+  #findSharable(row: ActorRow | null, { cause, fault }: StepOrder): HeldEvent | undefined {
+    // The history checker needs the row of each step.
+    if (fault !== null || this.#host.types.environment.recordsCauses) return undefined;
+    return maySaveTogether(row, cause) && !this.#unshared.has(cause.eventId) ? cause : undefined;
+  }
+
+  /** Takes back the deferred steps of a group whose latest step has failed. The node sends them all again. */
+  #dissolve({ live, members }: SharedSave, reports: StepReport[]): void {
+    if (live !== null) live.phase = 'discarded';
+    for (const { eventId } of members) this.#unshared.add(eventId);
+    reports.length -= members.length - 1;
   }
 
   #runStep(
@@ -159,10 +197,11 @@ export class Runner {
     row: ActorRow | null,
     order: StepOrder,
     showsEvents: boolean,
+    group: SharedSave | undefined,
   ): StepReport {
     const { types, tracer, nowMs } = this.#host;
     const beganMs = nowMs();
-    const context = this.#createContext(epoch, order.token);
+    const context = this.#createContext(epoch, order.token, group);
     const cause = this.#resolveCause(order.cause);
     // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
     if (cause.type === 'timer' && row?.dueMs != null && context.nowMs < row.dueMs) {
@@ -181,7 +220,8 @@ export class Runner {
       );
     const result = tracer === undefined ? run() : tracer.step(name, cause, run);
     const { event, forInvocations, thrown, ...plain } = result;
-    if (result.failure !== undefined) {
+    // A failure after deferred steps is reported when the step runs again by itself.
+    if (result.failure !== undefined && (group === undefined || group.members.length === 1)) {
       const { text: reason, stack } = result.failure;
       const where = locateError(name, event?.type, result.kind === 'suspended');
       this.#reportError(thrown ?? faultToError({ reason, stack }), where);
@@ -192,6 +232,7 @@ export class Runner {
     if (showsEvents && event !== undefined) report.event = copyEvent(event);
     else if (result.kind === 'refused' && event !== undefined) report.event = { type: String(event.type) };
     this.#host.sandbox.chargeTo?.('runtime');
+    if (group !== undefined && isDeferred(result)) return Object.assign(report, { delta: group.delta });
     if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     const { row: after = row } = writesOf(result);
     // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
@@ -246,13 +287,14 @@ export class Runner {
     else succeed(value);
   }
 
-  #createContext(epoch: string, token: string): StepContext {
+  #createContext(epoch: string, token: string, group?: SharedSave): StepContext {
     const { wallMs, sandbox } = this.#host;
     return {
       nowMs: wallMs(),
       wallMs,
       epoch,
       token,
+      group,
       chargeTo: sandbox.chargeTo,
       log: this.#log,
       sendLater: this.#sendLater,
@@ -309,6 +351,7 @@ export class Runner {
     const { name } = this.#events.get(eventId) ?? {};
     if (name === undefined) return;
     this.#events.delete(eventId);
+    this.#unshared.delete(eventId);
     if (this.#actionFloods.get(name) === eventId) this.#actionFloods.delete(name);
     const count = (this.#eventCounts.get(name) as number) - 1;
     if (count > 0) this.#eventCounts.set(name, count);

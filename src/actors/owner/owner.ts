@@ -1,9 +1,9 @@
 import {
   type ActorChange,
   type ActorRow,
-  bytesOf,
   type OutboxMessage,
   outcomeOf,
+  pendingBytesOf,
 } from '../../../machines/durable/changes.ts';
 import { type JsonText, withoutTypes } from '../../../machines/json.ts';
 import {
@@ -22,7 +22,7 @@ import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts'
 import { parseView, splitName } from '../model/record.ts';
 import { FAILURES } from '../model/xstate-internals.ts';
 import { buildHistoryStep } from '../step/history.ts';
-import { type StepResult, writesOf } from '../step/result.ts';
+import { isDeferred, type StepResult, writesOf } from '../step/result.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import { encodeCause } from '../step/step-log.ts';
 import { StepAttempts } from './attempts.ts';
@@ -376,7 +376,7 @@ export class Owner {
       job.request?.reply({ type: 'write_ok' }, 0);
       return this.#finish(done);
     }
-    const bytes = bytesOf(change);
+    const bytes = pendingBytesOf(change);
     this.#pending += 1;
     this.#pendingBytes += bytes;
     this.#unsent.push({ done, change, bytes });
@@ -420,6 +420,7 @@ export class Owner {
     if (isRetry && cause.type !== 'message') return change;
     if (row !== undefined) change.row = row;
     if (delta !== undefined) change.delta = delta;
+    if (isDeferred(result)) change.isDeferred = true;
     if (emitted !== undefined) change.emitted = emitted;
     if (history !== undefined) change.step = history;
     if (sent.length > 0) change.sent = sent;
@@ -469,7 +470,7 @@ export class Owner {
     if (row !== undefined) {
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
-      this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);
+      if (!change.isDeferred) this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);
       this.#invocations.noteStep(name, emitted === undefined ? (actor.index ?? 0) : index);
       if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
       if (row !== null && emitted !== undefined)

@@ -8,9 +8,10 @@ import {
   type StepReport,
   type Turn,
 } from '../executor/protocol.ts';
+import { maySaveTogether } from '../executor/shared-save.ts';
 import { parseDetails, restingStateOf } from '../model/record.ts';
 import { createIdleContext } from '../step/live-actor.ts';
-import { HELD, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
+import { HELD, isDeferred, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
 import { applyEdit, type Edit, formatName, isInspection, step } from '../step/step.ts';
 import type { StepAttempts } from './attempts.ts';
 import { BackPressure } from './back-pressure.ts';
@@ -113,7 +114,11 @@ export class Turns {
       }
       if (running.jobs.length === 0) continue;
       if (done.length === 0) skipped.push(running.actor);
-      else this.#continue(running.actor, done[taken]);
+      else
+        this.#continue(
+          running.actor,
+          done.slice(taken).find((report) => !isDeferred(report)),
+        );
     }
     this.#host.queue.returnTurns(skipped);
   }
@@ -180,7 +185,9 @@ export class Turns {
     if (jobs.length === 0) return 0;
     invariant(actor.row === turn.row, 'a row stays as it is during its turn', () => actor.name);
     const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
-    const taken = overflow === -1 ? reports : reports.slice(0, overflow);
+    const fitting = overflow === -1 ? reports : reports.slice(0, overflow);
+    // A deferred step counts only together with the step that saves it.
+    const taken = fitting.slice(0, fitting.findLastIndex((report) => !isDeferred(report)) + 1);
     actor.running = 0;
     actor.queue.splice(0, taken.length);
     if (reports.length > 0) queue.noteTurn(actor, reports);
@@ -226,7 +233,7 @@ export class Turns {
       const startByMs =
         fault === null ? (request?.startByMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY;
       steps.push({ id, cause, token: `${epoch}-${id.toString(36)}`, fault, startByMs });
-      characters += estimateSize(job);
+      if (steps.length === 1 || !maySaveTogether(row, cause)) characters += estimateSize(job);
     }
     actor.running = steps.length;
     const isInvoking = this.#host.isInvoking(name);

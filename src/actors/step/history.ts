@@ -6,7 +6,7 @@ import type { ActorTypes } from '../model/actor-types.ts';
 import { isError, selectFields } from '../model/error-fields.ts';
 import { listInvocations, splitName } from '../model/record.ts';
 import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
-import { type StepResult, writesOf } from './result.ts';
+import { isDeferred, type StepResult, writesOf } from './result.ts';
 import { type Cause, type Edit, eventTextOf } from './step.ts';
 
 /**
@@ -43,6 +43,7 @@ export function buildHistoryStep(
     cause: toJson(cause.type === 'import' ? 'create' : cause.type),
     from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
     ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
+    deferred: isDeferred(result) || undefined,
     event: formatEvent(types, name, cause, before, result.event),
   });
   const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);

@@ -22,6 +22,14 @@ export type Address = readonly [name: string, child?: string];
 /** Who is working during a step. Only the time of `user` counts against the step timeout. */
 export type Account = 'user' | 'runtime';
 
+/** Consecutive steps that share an in-memory actor and one save. */
+export type SaveGroup = {
+  /** The actor that earlier steps have left unsaved, or null for the first step. */
+  readonly live: LiveActor | null;
+  /** Called after a step's event is delivered. Returns true if the next step will continue on `live` and save it. */
+  defer(live: LiveActor): boolean;
+};
+
 /** The clock, identifiers and callbacks that the runtime provides to a step. */
 export type StepContext = {
   /** The wall-clock time of the step, in Unix milliseconds. */
@@ -36,6 +44,7 @@ export type StepContext = {
   readonly token: string;
   /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
   readonly traceparent?: string;
+  readonly group?: SaveGroup | undefined;
   /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
   readonly chargeTo?: ((account: Account) => Account) | undefined;
   /** Receives the output of XState's `log` action. */

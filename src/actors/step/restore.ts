@@ -45,6 +45,8 @@ export type Upgrade = {
   start(): boolean;
 };
 
+export const NO_UPGRADE: Upgrade = { hasChanged: false, dropped: [], start: () => false };
+
 /** Restores an actor from its row, and starts the timers and invocations of any states that a migration has entered. */
 export function load(live: LiveActor, row: ActorRow): void {
   restore(live, row).start();

@@ -31,6 +31,8 @@ export type Stepped = {
   readonly sent: readonly OutboxMessage[];
   /** The step has consumed a message for which the actor's state has no enabled transition. */
   readonly isIgnored: boolean;
+  /** The row is unchanged, because the next step saves the changes of this one. See `SharedSave`. */
+  readonly isDeferred?: true;
 };
 
 /** What a job has done to its actor. */
@@ -82,4 +84,8 @@ export function writesOf(result: StepResult): Pick<ActorChange, 'row' | 'emitted
 /** Reports whether the message that has caused a result stays in the outbox, and blocks later ones. */
 export function holdsMessage({ kind }: StepResult): boolean {
   return kind === 'held' || kind === 'suspended';
+}
+
+export function isDeferred(result: StepResult): boolean {
+  return result.kind === 'stepped' && result.isDeferred === true;
 }

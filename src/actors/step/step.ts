@@ -46,7 +46,7 @@ import {
 } from '../model/xstate-internals.ts';
 import { importActor } from './import.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
-import { type Replacement, restore, UnreadableChild } from './restore.ts';
+import { NO_UPGRADE, type Replacement, restore, UnreadableChild } from './restore.ts';
 import {
   type Diagnostics,
   type Failure,
@@ -309,7 +309,8 @@ function runMachine(
   context: StepContext,
   fault: Fault | null,
 ): MachineRun {
-  const instances: LiveActor[] = [];
+  const unsaved = context.group?.live;
+  const instances: LiveActor[] = unsaved ? [unsaved] : [];
   const begin = (own: StepContext) =>
     instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
   let event: AnyEventObject | undefined;
@@ -329,11 +330,11 @@ function runMachine(
       row = isCreation(cause) ? saveIndexed(first) : save(first);
     }
     if (!isCreation(cause)) {
-      const live = begin(context);
+      const live = unsaved ?? begin(context);
       const replacement =
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
-      const upgrade = restore(live, row, replacement);
+      const upgrade = unsaved ? NO_UPGRADE : restore(live, row, replacement);
       const hasStarted = upgrade.start();
       isReading = false;
       const delivery = prepareDelivery(live, cause);
@@ -351,6 +352,19 @@ function runMachine(
       }
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
       if (isIgnored && cause.type !== 'message') return { type: 'step.ignored', event, row };
+      if (!upgrade.hasChanged && context.group?.defer(live)) {
+        instances.length = 0;
+        const result = {
+          kind: 'stepped',
+          row,
+          event,
+          isIgnored,
+          emitted: '[]',
+          sent: [],
+          isDeferred: true,
+        } as const;
+        return { type: 'step.taken', isFinal: false, result };
+      }
       row = saveIndexed(live);
       for (const one of upgrade.dropped)
         live.log(`its ${one} has stopped, because this code does not continue it`);

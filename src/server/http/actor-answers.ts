@@ -92,7 +92,18 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 }
 
 /** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
-const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'takes', 'version', 'since'];
+const PUBLIC_FIELDS = [
+  'index',
+  'time',
+  'cause',
+  'ignored',
+  'deferred',
+  'value',
+  'status',
+  'takes',
+  'version',
+  'since',
+];
 const HIDDEN_ERROR = 'the actor is suspended';
 
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {

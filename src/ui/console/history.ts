@@ -89,6 +89,7 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
         '  // This step failed on the node. The test passes when the machine is fixed.',
         `  ${step};`,
       ];
+    if (item.deferred) return ['', `  ${step};`];
     return ['', `  expect(${step})`, `    .toEqual(${literal({ value, context })});`];
   });
   return `// The history of a durable actor as a test. Save it in the directory in which the node was started.

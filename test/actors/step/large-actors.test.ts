@@ -13,6 +13,7 @@ import {
   setup,
   stopChild,
 } from 'xstate';
+import { NO_SANDBOX, type Sandbox } from '../../../src/actors/executor/ports.ts';
 import { decodeView, encodeView, parseDetails } from '../../../src/actors/model/record.ts';
 import { Codec } from '../../../src/actors/model/values.ts';
 import { MORE, SOAK } from '../../support/more.ts';
@@ -202,6 +203,91 @@ it('a delayed event shares its objects with the context of its sender', async ()
   await owner.create('t/a');
   await owner.advance(10);
   expect(owner.readActor('t/a')?.context).toEqual({ items: [2], at: 3 });
+});
+
+describe('results that wait for a large actor', () => {
+  /** Resolves ten promises at once. `onResult` may enqueue further actions. */
+  async function collect(onResult: (item: number, enqueue: Args) => void, runner = {}) {
+    const actions = enqueueActions(({ context, event, enqueue }: Args) => {
+      enqueue.assign({ items: [...context.items, event.output] });
+      onResult(event.output, enqueue);
+    });
+    const config = {
+      context: { items: [], padding: 'x'.repeat(50_000) },
+      entry: spawnMany('call', 10),
+      on: { 'xstate.done.actor.*': { actions } },
+      initial: 'early',
+      states: { early: { on: { MOVE: 'late' } }, late: {} },
+    };
+    const owner = new MemoryOwner(
+      [machineOf(config, { call: fromPromise(async ({ input }) => input) })],
+      runner,
+    );
+    await owner.create('t/a');
+    const history = owner.committed
+      .flatMap(({ name, step }) => (name === 't/a' && step ? JSON.parse(step.cause) : []))
+      .slice(1);
+    const { context, status } = owner.readActor('t/a') as Args;
+    const outputs = (steps: Args[]) => steps.map(({ event }) => event?.output);
+    return {
+      status,
+      items: context.items,
+      history: outputs(history),
+      saved: outputs(history.filter((one) => !one.deferred)),
+    };
+  }
+
+  it('share a save until one changes the state, emits or sends, and all appear in the history', async () => {
+    const result = await collect((item, enqueue) => {
+      if (item === 2) enqueue.raise({ type: 'MOVE' });
+      if (item === 4) enqueue.emit({ type: 'half' });
+      if (item === 6) enqueue.sendTo(({ system }: Args) => system.get('t/b'), { type: 'MOVE' });
+    });
+    expect(result).toMatchObject({ items: range(10), history: range(10), saved: [2, 4, 6, 9] });
+  });
+
+  it('can cancel and start other promises', async () => {
+    const { items } = await collect((item, enqueue) => {
+      if (item === 1) enqueue.spawnChild('call', { id: 'more', input: 10 });
+      if (item === 2) enqueue.stopChild('c9');
+    });
+    expect(items).toEqual([...range(9), 10]);
+  });
+
+  it.each<[string, (enqueue: Args) => void]>([
+    ['throws', () => JSON.parse('{')],
+    ['leaves a value that cannot be stored', (enqueue) => enqueue.assign({ bad: Symbol('bad') })],
+  ])('are kept if a later one %s', async (_, fail) => {
+    const result = await collect((item, enqueue) => (item === 5 ? fail(enqueue) : undefined));
+    expect(result).toEqual({ status: 'error', items: range(5), history: range(6), saved: range(6) });
+  });
+
+  it('are kept if a later one is interrupted', async () => {
+    let isLate = false;
+    const sandbox: Sandbox = {
+      ...NO_SANDBOX,
+      as(_task, call) {
+        const result = call();
+        if (isLate) throw new Error('interrupted');
+        return result;
+      },
+      limit(run) {
+        try {
+          return NO_SANDBOX.limit(run);
+        } catch {
+          isLate = false;
+          return { reason: 'too late' };
+        }
+      },
+    };
+    const result = await collect(
+      (item) => {
+        isLate = item === 5;
+      },
+      { sandbox },
+    );
+    expect(result).toMatchObject({ status: 'error', items: range(5) });
+  });
 });
 
 describe('a context', () => {
