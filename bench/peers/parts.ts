@@ -101,7 +101,7 @@ export class Bench {
   /** Measures latency at the fixed rate. */
   measureAtRate(name: string, opening: Clients | Promise<Clients>): Promise<void> {
     const { rate } = this.settings;
-    return this.measure(name, `${formatNumber(rate)} a second`, opening, { rate });
+    return this.measure(name, `${formatNumber(rate)} ops/s`, opening, { rate });
   }
 
   add(row: Row): void {
