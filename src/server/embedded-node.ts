@@ -135,6 +135,7 @@ type Server = Pick<HttpServer, 'actors' | 'handle'>;
 /** Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a restart replaces the server. */
 export function bindCalls(
   getServer: () => Server | Promise<Server>,
+  track: <T>(call: Promise<T>) => Promise<T> = (call) => call,
 ): Omit<EmbeddedNode, 'id' | 'url' | 'stop'> {
   const withServer = <T>(use: (server: Server) => T | Promise<T>) => {
     const server = getServer();
@@ -144,7 +145,7 @@ export function bindCalls(
     void withServer((server) => server.handle(request, response));
   const fetch = createFetch(handle);
   const change = async (given: ActorCall, options?: CallOptions) =>
-    withServer(({ actors }) => call(actors, given, options));
+    withServer(({ actors }) => track(call(actors, given, options)));
   return {
     send: (actor, id, event, options) => change({ type: 'send', actor, id, event }, options),
     create: (actor, id, ...[options = {}]) =>

@@ -93,7 +93,7 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
     return slot.get();
   };
   return {
-    ...bindCalls(getServer),
+    ...bindCalls(getServer, (call) => slot.track(call)),
     get id() {
       return slot.latest.id;
     },

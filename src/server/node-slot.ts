@@ -16,6 +16,8 @@ export class NodeSlot {
   readonly #key: string | symbol;
   #latest: Serving | null = null;
   #isRunning = false;
+  /** The application's direct calls that have no answer yet. */
+  readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when all requested starts and stops have ended. */
   #idle: Promise<unknown>;
   #stopped: Promise<void> | null = null;
@@ -47,6 +49,12 @@ export class NodeSlot {
     return this.#isRunning || this.#stopped !== null ? this.latest : this.#idle.then(() => this.latest);
   }
 
+  /** Makes a replacement wait for a direct call. The HTTP server tracks its own requests. */
+  track<T>(call: Promise<T>): Promise<T> {
+    this.#calls.add(call);
+    return call.finally(() => this.#calls.delete(call));
+  }
+
   /**
    * Replaces the node. If `load` fails, the previous node keeps running.
    * @param start called with the result of `load`, once the previous node has released its directory and ports
@@ -54,7 +62,7 @@ export class NodeSlot {
   replace<Code>(load: () => Promise<Code>, start: (code: Code) => Promise<Serving>): Promise<void> {
     return this.#enqueue(async () => {
       const code = await load();
-      await this.#close();
+      await this.#close([...this.#calls]);
       this.#latest = await start(code);
       this.#isRunning = true;
     });
@@ -67,9 +75,10 @@ export class NodeSlot {
     return this.#stopped;
   }
 
-  async #close(): Promise<void> {
+  async #close(calls: readonly Promise<unknown>[] = []): Promise<void> {
     if (!this.#isRunning) return;
     this.#isRunning = false;
+    await Promise.allSettled(calls);
     await this.latest.close();
   }
 
