@@ -349,8 +349,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'deploy: running work is matched by its id',
     file: 'src/actors/step/restore.ts',
-    search: 'if (this.#isSameCode && !isMoved) return',
-    replace: 'if (!isMoved) return',
+    search: 'this.details.code === live.types.fingerprint',
+    replace: 'true',
     test: 'test/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },

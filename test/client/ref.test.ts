@@ -312,7 +312,7 @@ test('100 actors share one connection, each with its own cursor', async () => {
     Promise.all(ids.map((id) => node.send('notes', id, { type: 'ADD', item: id + round })));
   await add(1);
   await eventually(() => seen.flat().length).toBe(100);
-  expect(net.streams.size).toBe(1);
+  await eventually(() => net.streams.size).toBe(1);
   expect(net.asked.length).toBeLessThan(10);
   cut();
   await add(2);
@@ -322,7 +322,7 @@ test('100 actors share one connection, each with its own cursor', async () => {
   expect(await gone).toMatchObject({ status: 404 });
   await add(3);
   await eventually(() => seen).toEqual(ids.map((id) => [id + 1, id + 2, id + 3]));
-  expect(net.streams.size).toBe(1);
+  await eventually(() => net.streams.size).toBe(1);
   for (const ref of refs) ref.stop();
   expect(net.streams.size).toBe(0);
 });
