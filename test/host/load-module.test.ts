@@ -45,10 +45,10 @@ export default { own, isSame: marks === same, data };`,
   'src/slow.mts': 'export const value = await new Promise((resolve) => setTimeout(resolve, 5, "ready"));',
   'old/tsconfig.json': tsconfig({ target: 'es2020', experimentalDecorators: true }, { include: ['*'] }),
   'old/field.ts': FIELD,
-  'old/outside.mts': 'export { kept } from "../shared/field.mjs";',
+  'old/outside.mts': 'export { kept } from "../common/field.mjs";',
   'old/decorated.ts':
     'export const keys = [];\nconst note = (_, key) => void keys.push(key);\nclass A { @note id!: number }',
-  'shared/field.mts': FIELD,
+  'common/field.mts': FIELD,
   'new/tsconfig.json': tsconfig({ target: 'es2022' }),
   'new/field.mts': FIELD,
   'new/decorated.ts':

@@ -19,7 +19,7 @@ import { DerivedKeys } from './keys.ts';
 /** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
 export type Address = readonly [name: string, child?: string];
 
-/** Who is working during a step. Only the time of `user` counts against the step timeout. */
+/** The two time budgets of a step. Only the time charged to `user` counts against the step timeout. */
 export type Account = 'user' | 'runtime';
 
 /** Consecutive steps that share an in-memory actor and one save. */
