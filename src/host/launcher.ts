@@ -11,7 +11,9 @@ export function isBuilding({ env, argv }: Pick<NodeJS.Process, 'env' | 'argv'> =
   const [, program = '', command] = argv;
   if (program.includes('node_modules') && command === 'build') return true;
   // A bundler's workers inherit only its environment. Tests that a build script runs have another NODE_ENV.
-  return /^build(:|$)/.test(env.npm_lifecycle_event ?? '') && env.NODE_ENV === 'production';
+  return (
+    /^(vercel-|heroku-post)?build(:|$)/.test(env.npm_lifecycle_event ?? '') && env.NODE_ENV === 'production'
+  );
 }
 
 /**

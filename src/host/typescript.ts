@@ -104,9 +104,11 @@ async function registerTsx(tsconfig: string): Promise<void> {
     const [commonJs, esm] = await Promise.all([import('tsx/cjs/api'), import('tsx/esm/api')]);
     const path = join(directory, 'tsconfig.json');
     // The CommonJS API has no option for the tsconfig.
+    const { TSX_TSCONFIG_PATH: ownPath } = process.env;
     process.env.TSX_TSCONFIG_PATH = path;
     const unregisterCommonJs = commonJs.register();
-    delete process.env.TSX_TSCONFIG_PATH;
+    if (ownPath === undefined) delete process.env.TSX_TSCONFIG_PATH;
+    else process.env.TSX_TSCONFIG_PATH = ownPath;
     const unregisterEsm = esm.register({
       tsconfig: path,
       onImport: (url) => url.startsWith('file:') && imported.add(fileURLToPath(url)),

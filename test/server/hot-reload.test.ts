@@ -104,6 +104,7 @@ describe('a build', () => {
     ['node_modules/.bin/vite build', {}, true],
     ['static-paths.js', { IS_NEXT_WORKER: 'true', NODE_ENV: 'development' }, true],
     ['worker.js', { npm_lifecycle_event: 'build', NODE_ENV: 'production' }, true],
+    ['worker.js', { npm_lifecycle_event: 'vercel-build', NODE_ENV: 'production' }, true],
     ['worker.js', { npm_lifecycle_event: 'build:web', NODE_ENV: 'production' }, true],
     ['server.js', { npm_lifecycle_event: 'start:build', NODE_ENV: 'production' }, false],
     ['node_modules/.bin/vitest run', { npm_lifecycle_event: 'build', NODE_ENV: 'test' }, false],
