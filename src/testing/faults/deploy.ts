@@ -31,7 +31,8 @@ export const deploy: Fault<'kill' | null> = {
     const text = `${node.name} gets build ${node.build}`;
     if (how === 'kill') return { ...killed(cluster, [node], 'lost'), text };
     node.handOver?.();
-    const end = () => (node.isRunning ? killed(cluster, [node], 'lost').end?.() : undefined);
+    // Also restart a node that another fault has paused meanwhile. Otherwise it would keep shutting down forever.
+    const end = () => (node.isDown ? undefined : killed(cluster, [node], 'lost').end?.());
     return { nodes: [node.name], text, lastsMs: [10, 500], end };
   },
 };

@@ -169,3 +169,7 @@ it.each(['partition:leader@2', 'kill:leader@1.5', 'executor-dies@3'])(
       expect(simulateActors(scenario, seed, options).failure, `seed ${seed}`).toBeNull();
   },
 );
+
+it('a deploy restarts a node that is paused during its handover', () => {
+  expect(simulateActors(order, 9733, { 'time-limit': '2', rate: '10' }).failure).toBeNull();
+});
