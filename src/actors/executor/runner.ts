@@ -137,11 +137,11 @@ export class Runner {
         const run = (fault: Fault | null) =>
           this.#runStep(turn, before, { ...order, fault }, showsEvents, group);
         repeat = (fault) => {
-          if (open !== undefined) this.#dissolve(open, done);
+          if (open !== undefined) this.#dissolve(open);
           else done.push({ ...run(fault), durationMs: nowMs() - beganMs });
         };
         const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
-        if (open !== undefined && report.kind !== 'stepped') return this.#dissolve(open, done);
+        if (open !== undefined && report.kind !== 'stepped') return this.#dissolve(open);
         done.push(report);
         open = isDeferred(report) ? group : undefined;
         if (open !== undefined) continue;
@@ -185,11 +185,10 @@ export class Runner {
     return maySaveTogether(row, cause) && !this.#unshared.has(cause.eventId) ? cause : undefined;
   }
 
-  /** Takes back the deferred steps of a group whose latest step has failed. The node sends them all again. */
-  #dissolve({ live, members }: SharedSave, reports: StepReport[]): void {
+  /** Ends a group whose latest step has failed. The node ignores deferred steps without a save, and sends them again. */
+  #dissolve({ live, members }: SharedSave): void {
     if (live !== null) live.phase = 'discarded';
     for (const { eventId } of members) this.#unshared.add(eventId);
-    reports.length -= members.length - 1;
   }
 
   #runStep(
