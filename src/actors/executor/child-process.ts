@@ -4,7 +4,7 @@ import type { Ending } from '../../../machines/durable/executor.machine.ts';
 import { sleep, yieldToEventLoop } from '../../host/clock.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { builtModuleFile } from '../../host/package.ts';
-import { decodeReport, encodeCommand } from './encoding.ts';
+import { NodeCodec } from './encoding.ts';
 import type { Link, LinkListener } from './executor.ts';
 import {
   describeFullHeap,
@@ -18,7 +18,6 @@ import {
   type ToExecutor,
   WATCHDOG_FD,
 } from './messages.ts';
-import type { Turn } from './protocol.ts';
 import type { LastWords } from './watchdog.ts';
 
 export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
@@ -41,13 +40,12 @@ const CLOSE_MS = 100;
 export class ExecutorProcess implements Link {
   readonly #child: ChildProcess;
   readonly #listener: ProcessListener;
+  readonly #codec = new NodeCodec();
   /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
   #ending: Ending | null = null;
   #running = IDLE;
   #allocating = IDLE;
   #isOutOfMemory = false;
-  /** The turns of the latest `run` command. Only one is unanswered at a time. */
-  #turns: readonly Turn[] = [];
   #hasEnded = false;
 
   constructor(settings: ExecutorSettings, listener: ProcessListener) {
@@ -85,8 +83,7 @@ export class ExecutorProcess implements Link {
   }
 
   send(commands: Parameters<Link['send']>[0]): void {
-    for (const command of commands) if (command.type === 'run') this.#turns = command.turns;
-    this.post({ type: 'commands', commands: commands.map(encodeCommand) });
+    this.post({ type: 'commands', commands: commands.map((command) => this.#codec.encode(command)) });
   }
 
   post(message: ToExecutor): void {
@@ -123,7 +120,7 @@ export class ExecutorProcess implements Link {
   #receive(message: FromExecutor): void {
     if (this.#hasEnded) return;
     if (message.type === 'reports')
-      this.#listener.onReports(message.reports.map((report) => decodeReport(report, this.#turns)));
+      this.#listener.onReports(message.reports.map((report) => this.#codec.decode(report)));
     else if (message.type === 'loaded') this.#listener.onLoad(message);
     else if (message.type === 'error') this.#listener.onError(message);
     else if (message.type === 'refused') {

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
 import { readLoadedVersion } from '../../actors/executor/code-version.ts';
-import { decodeCommand, encodeReport } from '../../actors/executor/encoding.ts';
+import { ExecutorCodec } from '../../actors/executor/encoding.ts';
 import {
   type ExecutorSettings,
   type FromExecutor,
@@ -90,6 +90,7 @@ function forwardErrors(exported: OnError | undefined): OnError {
 
 async function serve(types: ActorTypes, onError: OnError | undefined): Promise<void> {
   const tracker = new TaskTracker(settings.reportsTasks ? writeNote : null);
+  const codec = new ExecutorCodec();
   const runner: Runner = new Runner({
     types,
     sandbox: openSandbox({
@@ -105,11 +106,11 @@ async function serve(types: ActorTypes, onError: OnError | undefined): Promise<v
     nowMs: monotonicMs,
     wallMs,
     defer: afterThisTurn,
-    send: (reports) => send({ type: 'reports', reports: reports.map(encodeReport) }),
+    send: (reports) => send({ type: 'reports', reports: reports.map((report) => codec.encode(report)) }),
   });
   process.on('message', (message: ToExecutor) => {
     tracker.onLoopTurn();
-    if (message.type === 'commands') runner.receive(message.commands.map(decodeCommand));
+    if (message.type === 'commands') runner.receive(message.commands.map((command) => codec.decode(command)));
     else if (message.type === 'inspect') inspector.open(message.port, message.host);
     else finish(runner);
   });
