@@ -20,7 +20,7 @@ type Parsed = {
 };
 
 const NOTHING: Parsed = { text: '', lines: [], head: {}, parts: [], details: {} };
-/** Shorter texts are not cached. */
+/** Shorter texts are always parsed whole. */
 const MIN_CACHED_LENGTH = 2000;
 /** How far to search for the earlier line of a changed part. If more parts have gone at once, the rest is converted. */
 const LOOKAHEAD = 256;
@@ -29,11 +29,14 @@ const latest = new LRUCache<string, Parsed>({
   maxSize: 8_000_000,
   sizeCalculation: ({ text }) => text.length,
 });
+/** The two latest short texts. A step reads its details several times, before and after the save. */
+let recent: readonly [Parsed, Parsed] = [NOTHING, NOTHING];
 
 /** @param name the actor's name, which enables the cache. It never affects the result */
 export function decodeDetails(text: string, name?: string): Details {
   if (text === '') return NOTHING.details;
-  if (name === undefined || text.length < MIN_CACHED_LENGTH) return parse(text, NOTHING).details;
+  if (name === undefined) return parse(text, NOTHING).details;
+  if (text.length < MIN_CACHED_LENGTH) return parseShort(text).details;
   const before = latest.get(name) ?? NOTHING;
   if (before.text === text) return before.details;
   const parsed = parse(text, before);
@@ -58,6 +61,13 @@ export function encodeDetails(details: Details, name?: string): string {
     else lines.push(JSON.stringify(isTimer(part) ? part : encodeChild(part)));
   }
   return lines.join('\n');
+}
+
+function parseShort(text: string): Parsed {
+  const known = recent.find((one) => one.text === text);
+  if (known !== undefined) return known;
+  recent = [parse(text, NOTHING), recent[0]];
+  return recent[0];
 }
 
 function parse(text: string, before: Parsed): Parsed {

@@ -24,8 +24,9 @@ export type Patches = {
 type Fields = { [name: string]: unknown };
 type AddressOf = (value: object) => readonly string[] | undefined;
 
-/** The ISO strings of recently decoded dates, by time. A step saves most of them again, and `toISOString` is slow. */
+/** Recently decoded dates, in both directions. The next step converts most of them again, which V8 does slowly. */
 const dateTexts = new Map<number, string>();
+const dateTimes = new Map<string, number>();
 const ISO_LENGTH = 24;
 const MAX_DATE_TEXTS = 10_000;
 
@@ -55,9 +56,7 @@ export class Splitter {
     const prototype = Object.getPrototypeOf(value);
     if (prototype === Array.prototype) return this.#splitArray(value as unknown[]);
     if (prototype === Date.prototype) return this.#splitDate(value as Date);
-    // A ref to another actor is a plain object with a symbol as a key.
-    if (prototype === Object.prototype && Object.getOwnPropertySymbols(value).length === 0)
-      return this.#splitObject(value as Fields);
+    if (isPlainObject(value)) return this.#splitObject(value as Fields);
     const address = this.#addressOf?.(value);
     if (address === undefined) return this.#leaveOut(value);
     this.refs.push([address, this.#copyPath()]);
@@ -127,6 +126,19 @@ export class Splitter {
   }
 }
 
+/** Reports whether a value is an object of JSON primitives, as most events are. It then needs no `Splitter`. */
+export function isFlatJson(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return isPlainObject(value) && !isRejection(value) && Object.values(value).every(isJsonPrimitive);
+}
+
+/** A ref to another actor has the same prototype, but a symbol as a key. */
+function isPlainObject(value: object): boolean {
+  return (
+    Object.getPrototypeOf(value) === Object.prototype && Object.getOwnPropertySymbols(value).length === 0
+  );
+}
+
 function isJsonPrimitive(value: unknown): boolean {
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
   return typeof value === 'string' || typeof value === 'boolean' || value === null;
@@ -179,11 +191,20 @@ function reviveDate(root: object, path: Path, start: number): void {
   const text = holder[name] as string | null;
   // An invalid date is null here, and another patch restores it.
   if (text === null) return;
-  const date = new Date(text);
-  holder[name] = date;
-  if (dateTexts.size >= MAX_DATE_TEXTS) dateTexts.clear();
+  holder[name] = new Date(dateTimes.get(text) ?? parseDate(text));
+}
+
+function parseDate(text: string): number {
+  const time = new Date(text).getTime();
   // A registered subclass of `Date` may have written another format.
-  if (text.length === ISO_LENGTH && text.endsWith('Z')) dateTexts.set(date.getTime(), text);
+  if (text.length !== ISO_LENGTH || !text.endsWith('Z')) return time;
+  if (dateTimes.size >= MAX_DATE_TEXTS) {
+    dateTexts.clear();
+    dateTimes.clear();
+  }
+  dateTexts.set(time, text);
+  dateTimes.set(text, time);
+  return time;
 }
 
 /** Returns the object that holds the last name of a path. Inherited fields are never followed. */

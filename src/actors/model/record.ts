@@ -27,6 +27,9 @@ export type * from './record-types.ts';
 /** The state and the application data of a top-level actor. */
 export type RootData = ChildData & { readonly value: Json; readonly status: ActorView['status'] };
 
+/** The latest encoded `$types`, and the end of the view that lists them. The actor's next step need not parse them. */
+let latestTypes: { readonly types: Types; readonly suffix: string } | undefined;
+
 /**
  * Encodes the `RootData` of an actor. The context and the output are stored once, as the JSON that clients see.
  * @throws Unstorable if a value cannot be serialized
@@ -52,8 +55,11 @@ export function encodeView(
   for (const [position, path] of (patches.others?.paths ?? []).entries())
     if (isShown(path)) setAt(plain, path, JSON.parse(plainText(copies[position], types, path)));
   const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
+  const json = viewText(value, status, plain.context, plain.output);
+  const view = withTypes(json, types);
+  if (types.length > 0) latestTypes = { types, suffix: view.slice(json.length - 1) };
   return {
-    view: withTypes(viewText(value, status, plain.context, plain.output), types),
+    view,
     patches: dates || patches.unset || patches.refs || patches.others ? { ...patches, dates } : undefined,
     events: events && JSON.stringify(plain.$events),
   };
@@ -64,7 +70,7 @@ export function encodeView(
  * @throws Error if the actor holds an instance of an unregistered class
  */
 export function decodeView(codec: Codec, view: JsonText, { patches, events }: Details, refs: Refs): RootData {
-  const { value, status, context, output, $types = [] } = JSON.parse(view) as RootData & { $types?: Types };
+  const { value, status, context, output, $types = [] } = parseWithTypes(view);
   // The output of a suspended actor is the reason for the suspension.
   const hasOutput = status !== 'error' && (output !== null || $types[0]?.[0] === 'null');
   const $events = events === undefined ? undefined : JSON.parse(events);
@@ -72,6 +78,13 @@ export function decodeView(codec: Codec, view: JsonText, { patches, events }: De
   reviveDates(data, $types);
   if (patches !== undefined) codec.patch(data, patches, refs);
   return data;
+}
+
+function parseWithTypes(view: JsonText): RootData & { readonly $types?: Types } {
+  if (latestTypes === undefined) return JSON.parse(view);
+  const { types, suffix } = latestTypes;
+  if (view.slice(-suffix.length) !== suffix) return JSON.parse(view);
+  return { ...JSON.parse(`${view.slice(0, -suffix.length)}}`), $types: types };
 }
 
 export function parseView(row: ActorRow): ActorView {

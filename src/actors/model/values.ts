@@ -3,7 +3,7 @@ import { plainText } from '../../protocol/rich-json.ts';
 import { define, replaceObjects } from '../../util/containers.ts';
 import { UsageError } from '../../util/usage.ts';
 import { hideCredentials, isError, isRejection, markRejection, selectFields } from './error-fields.ts';
-import { applyPatches, formatPath, type Patches, Splitter } from './patches.ts';
+import { applyPatches, formatPath, isFlatJson, type Patches, Splitter } from './patches.ts';
 import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
 
 /** This file serializes application values: as JSON with patches (see `patches.ts`), and with devalue where needed. */
@@ -132,6 +132,7 @@ export class Codec {
    * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
   encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
+    if (isFlatJson(value)) return JSON.stringify(value);
     const { plain, patches } = this.split({ 0: value }, (path) => pathOf(path.slice('[0]'.length)), refs);
     return patches === undefined ? JSON.stringify(value) : RICH + JSON.stringify([plain[0], patches]);
   }
