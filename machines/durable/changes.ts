@@ -156,9 +156,9 @@ export function bytesOf({ name, row, emitted = OMITTED, step, sent = [], cause =
   return row === undefined ? bytes : bytes + measureRow(row);
 }
 
-/** About how much memory a change holds until it is committed. A deferred step shares the previous row. */
+/** About how much memory a change holds until it is committed. A deferred step needs only its view, for the history. */
 export function pendingBytesOf(change: ActorChange): number {
-  return bytesOf(change) - (change.isDeferred && change.row ? measureRow(change.row) : 0);
+  return bytesOf(change) - (change.isDeferred && change.row ? change.row.details.length : 0);
 }
 
 /** About how many characters a row has. */

@@ -16,7 +16,7 @@ import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
 import type { ErrorOrigin, RunnerHost } from './ports.ts';
 import type { Command, HeldEvent, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
-import { maySaveTogether, SharedSave } from './shared-save.ts';
+import { maySaveTogether, OutputBackups, SharedSave } from './shared-save.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
 const TURN_MS = 10;
@@ -40,6 +40,7 @@ export class Runner {
   readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
   /** The ids of the results that have failed to share a save, and must each be saved alone. */
   readonly #unshared = new Set<number>();
+  readonly #outputs: OutputBackups;
   readonly #eventCounts = new TransientMap<string, number>();
   /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
   readonly #actionFloods = new Map<string, number>();
@@ -56,6 +57,7 @@ export class Runner {
 
   constructor(host: RunnerHost) {
     this.#host = host;
+    this.#outputs = new OutputBackups(host.types.codec);
     this.#attempts = new Attempts({
       ...host,
       createContext: (epoch, token) => this.#createContext(epoch, token),
@@ -173,15 +175,16 @@ export class Runner {
   ): SharedSave | undefined {
     const member = this.#findSharable(row, order);
     if (row === null || member === undefined) return undefined;
+    const nextMember = next && this.#findSharable(row, next);
+    if (open === undefined && nextMember === undefined) return undefined;
     const group = open ?? new SharedSave(row, this.#host.nowMs);
     group.members.push(member);
-    group.next = next && this.#findSharable(row, next);
+    group.next = nextMember;
     return group;
   }
 
   #findSharable(row: ActorRow | null, { cause, fault }: StepOrder): HeldEvent | undefined {
-    // The history checker needs the row of each step.
-    if (fault !== null || this.#host.types.environment.recordsCauses) return undefined;
+    if (fault !== null) return undefined;
     return maySaveTogether(row, cause) && !this.#unshared.has(cause.eventId) ? cause : undefined;
   }
 
@@ -202,6 +205,11 @@ export class Runner {
     const beganMs = nowMs();
     const context = this.#createContext(epoch, order.token, group);
     const cause = this.#resolveCause(order.cause);
+    if (cause.type === 'invocation' && order.fault === null) {
+      this.#outputs.restore(cause.event);
+      // A step that could not be repeated with the same output must not depend on later ones.
+      if (group !== undefined && !this.#outputs.add(cause.event)) group.next = undefined;
+    }
     // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
     if (cause.type === 'timer' && row?.dueMs != null && context.nowMs < row.dueMs) {
       const report: StepReport = { kind: 'updated', row, timeMs: context.nowMs, durationMs: 0 };

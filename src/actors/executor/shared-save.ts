@@ -1,6 +1,8 @@
+import type { AnyEventObject } from 'xstate';
 import type { ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import { diffRows } from '../../protocol/delta.ts';
+import type { Codec } from '../model/values.ts';
 import { isRunning, RESOLVED, snapshotOf } from '../model/xstate-internals.ts';
 import type { LiveActor, SaveGroup } from '../step/live-actor.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';
@@ -9,6 +11,12 @@ import type { HeldEvent, JobCause } from './protocol.ts';
 const MIN_ROW_LENGTH = 50_000;
 /** No further step joins this long after the first one, so that other actors get their turns. */
 const MAX_MS = 10;
+/**
+ * Limits the characters that the store processes for the deferred steps of one save. It may write and stream the view
+ * of each. It only checksums the details, so they count for less.
+ */
+const MAX_DEFERRED_LENGTH = 8_000_000;
+const DETAILS_SHARE = 1 / 8;
 
 /** Reports whether the step for this cause may share its save: it is the result of a promise of a large actor. */
 export function maySaveTogether(
@@ -44,7 +52,11 @@ export class SharedSave implements SaveGroup {
     const { value, status } = snapshotOf(live.root);
     this.#endMs ??= this.#nowMs() + MAX_MS;
     if (this.next?.from == null || this.#nowMs() > this.#endMs) return false;
-    // States and events are committed with the step that has caused them.
+    const { view, details } = this.#row;
+    if (this.members.length * (view.length + DETAILS_SHARE * details.length) > MAX_DEFERRED_LENGTH)
+      return false;
+    // States, events and invocations are committed with the step that has caused them.
+    if (hasNewInvocation(live)) return false;
     if (status !== 'active' || canonical(value as Json) !== this.#row.summary.value) return false;
     if (live.emitted.length + live.outgoing.length + live.forCallbacks.length > 0) return false;
     // The result of a cancelled promise takes no step, and so could not save.
@@ -56,5 +68,45 @@ export class SharedSave implements SaveGroup {
     this.live = live;
     this.delta ??= diffRows(this.#row, this.#row);
     return true;
+  }
+}
+
+/** An invocation starts only if it is stored, and the next step could stop it before that. */
+function hasNewInvocation({ children }: LiveActor): boolean {
+  for (const { record, invocation } of children.values()) if (invocation && !record) return true;
+  return false;
+}
+
+/**
+ * Keeps the outputs of promises as they were before their steps. The steps of a shared save may have to run again, and
+ * any of them can have changed an output in place, also through the context.
+ */
+export class OutputBackups {
+  readonly #codec: Codec;
+  readonly #texts = new WeakMap<AnyEventObject, string>();
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+  }
+
+  /** Returns false if the output cannot be encoded. */
+  add(result: AnyEventObject): boolean {
+    const text = this.#encode(result);
+    if (text !== null) this.#texts.set(result, text);
+    return text !== null;
+  }
+
+  /** Undoes all changes to the output since `add`. An unchanged output keeps its identity. */
+  restore(result: AnyEventObject): void {
+    const text = this.#texts.get(result);
+    if (text !== undefined && text !== this.#encode(result)) result.data = this.#codec.decode(text);
+  }
+
+  #encode({ data }: AnyEventObject): string | null {
+    try {
+      return this.#codec.encode(data, String);
+    } catch {
+      return null;
+    }
   }
 }

@@ -176,6 +176,13 @@ export class LiveActor implements xstate.SystemHost, Refs {
     this.observe(this.root);
   }
 
+  /** Resets what applies to a single step, so that another one can run before the save. */
+  beginNextStep(): void {
+    this.#microsteps = 0;
+    this.#childActions = 0;
+    this.#unknown = null;
+  }
+
   /** Runs a function, and charges its time to an account. */
   runAs<T>(account: Account, run: () => T): T {
     const { chargeTo } = this.#context;

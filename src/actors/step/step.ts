@@ -330,6 +330,7 @@ function runMachine(
       row = isCreation(cause) ? saveIndexed(first) : save(first);
     }
     if (!isCreation(cause)) {
+      unsaved?.beginNextStep();
       const live = unsaved ?? begin(context);
       const replacement =
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;

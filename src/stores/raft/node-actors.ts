@@ -11,6 +11,7 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { answerText, nameOf } from '../../actors/model/record.ts';
+import { skipUnsavedSteps } from '../../actors/step/history.ts';
 import type { CountGroup } from '../../protocol/actor-lists.ts';
 import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
@@ -70,7 +71,9 @@ export class NodeActors {
   /** Returns the actor's recorded steps after log index `after`, or null if the actor does not exist. */
   history(type: string, id: string, after: number): ReturnType<ActorTables['history']> | null {
     const name = nameOf(type, id);
-    return this.#tables.get(name) === null ? null : this.#tables.history(name, after);
+    if (this.#tables.get(name) === null) return null;
+    const history = this.#tables.history(name, after);
+    return { ...history, steps: () => skipUnsavedSteps(history.steps()) };
   }
 
   /** Lists the undelivered messages between actors, sorted by id, starting after the id `after`. */

@@ -70,7 +70,9 @@ type Recorded = {
 const REPLAYED: Step['cause'][] = ['create', 'send', 'message', 'timer', 'invocation', 'fire', 'replace'];
 
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
-export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {
+export function testOf({ type, id, files, steps: all, isTruncated }: Recorded): string {
+  // A deferred step shows an earlier context, so a replay cannot begin with it.
+  const steps = isTruncated ? all.slice(all.findIndex(({ deferred }) => !deferred)) : all;
   const paths = (files.length === 0 ? [`${type}.ts`] : files).map(
     (file) => `./${file.replaceAll('\\', '/')}`,
   );

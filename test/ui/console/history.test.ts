@@ -1,7 +1,7 @@
 import { transformSync } from 'esbuild';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { createMachine } from 'xstate';
+import { assign, createMachine } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../../src/protocol/rich-json.ts';
 import { replayHistory } from '../../../src/testing/scenario/replay-history.ts';
@@ -69,6 +69,20 @@ it('makes tests that replay a history without its invocations, and fail where th
   expect(world.calls).toBe(calls);
   expect(() => run(whole.replace('value: "lost"', 'value: "new"'), { parcel })).toThrow('expected');
   expect(() => run(whole, {})).toThrow('there is no machine "parcel"');
+});
+
+it('begins the test of a truncated history after its deferred steps', () => {
+  const on = { 'xstate.done.actor.*': { actions: assign({ n: ({ context }) => context.n + 1 }) } };
+  const parcel = createMachine({ id: 'parcel', context: { n: 0 }, on } as never);
+  const result = { time: 0, cause: 'invocation', event: { type: 'xstate.done.actor.a' }, value: {} };
+  const steps = [
+    { ...result, context: { n: 0 }, deferred: true },
+    { ...result, context: { n: 2 } },
+    { ...result, context: { n: 3 } },
+  ] as never;
+  const source = testOf({ type: 'parcel', id: 'a', files: [], steps, isTruncated: true });
+  expect(source).toContain('n: 3');
+  run(source, { parcel });
 });
 
 it('replays a step at its time', () => {

@@ -1,0 +1,88 @@
+import { expect, it } from 'vitest';
+import { type AnyStateMachine, enqueueActions, fromPromise, setup } from 'xstate';
+import { pendingBytesOf } from '../../machines/durable/changes.ts';
+import { MemoryOwner } from '../actors/memory-owner.ts';
+
+/**
+ * Results that share a save run on one in-memory actor, so a later step could affect an earlier one. It stopped that
+ * step's promises before they were stored, changed its result before a repetition, and inherited its counters. Also, a
+ * deferred step counted as tiny, although the history and the streams carry its whole view.
+ */
+
+// biome-ignore lint/suspicious/noExplicitAny: the machines of these tests have no types.
+type Args = any;
+type Options = { readonly padding?: number; readonly count?: number; readonly extra?: unknown };
+
+const range = (length: number) => [...Array(length).keys()];
+
+/** Resolves promises at once for a large actor. Each output is `{ item, list: [item], extra }`. */
+async function collect(
+  onResult: (args: Args) => void,
+  { padding = 50_000, count = 10, extra }: Options = {},
+) {
+  const notified: unknown[] = [];
+  const actors = {
+    call: fromPromise(async ({ input }) => ({ item: input, list: [input], extra })),
+    notify: fromPromise(({ input }) => new Promise(() => notified.push(input))),
+  };
+  const machine = setup({ actors }).createMachine({
+    id: 't',
+    context: { padding: 'x'.repeat(padding), loops: 0 },
+    entry: enqueueActions(({ enqueue }: Args) => {
+      for (const input of range(count)) enqueue.spawnChild('call', { id: `c${input}`, input });
+    }),
+    always: {
+      guard: ({ context }: Args) => context.loops > 0,
+      actions: enqueueActions(({ context, enqueue }: Args) => enqueue.assign({ loops: context.loops - 1 })),
+    },
+    on: {
+      'xstate.done.actor.*': {
+        actions: enqueueActions((args: Args) => onResult({ ...args, ...args.event.output })),
+      },
+    },
+  } as never) as unknown as AnyStateMachine;
+  const owner = new MemoryOwner([machine]);
+  await owner.create('t/a');
+  return { owner, notified, actor: owner.readActor('t/a') as Args };
+}
+
+it('starts a promise that the next result cancels', async () => {
+  const { notified } = await collect(({ item, enqueue }) => {
+    enqueue.stopChild('notify');
+    enqueue.spawnChild('notify', { id: 'notify', input: item });
+  });
+  expect(notified).toEqual(range(10));
+});
+
+it.each([
+  ['can be stored', new Date(0)],
+  ['cannot be stored', () => {}],
+])('repeats steps without their changes to an output that %s', async (_, extra) => {
+  const { actor } = await collect(
+    ({ item, list, context, enqueue }) => {
+      if (item === 0) enqueue.assign({ list });
+      else context.list.push(item);
+      if (item === 5) throw new Error('a planted bug');
+    },
+    { extra },
+  );
+  expect([actor.status, actor.context.list]).toEqual(['error', range(5)]);
+});
+
+it('does not repeat steps because of an earlier lookup or their total of microsteps', async () => {
+  const seen: number[] = [];
+  await collect(({ item, system, self, enqueue }) => {
+    seen.push(item);
+    if (item === 0) system.get('missing/a');
+    if (item === 1) enqueue.sendTo(self, { type: 'OWN' });
+    if (item >= 8) enqueue.assign({ loops: 50_001 });
+  });
+  expect(seen).toEqual(range(10));
+});
+
+it('limits the total size of the views that are committed together', async () => {
+  const { owner } = await collect(() => {}, { padding: 1_000_000, count: 20 });
+  const marks = owner.committed.map(({ isDeferred }) => (isDeferred ? 'd' : ' ')).join('');
+  expect(marks.trim()).toBe('ddddddd ddddddd ddd');
+  expect(Math.min(...owner.committed.map(pendingBytesOf))).toBeGreaterThan(1_000_000);
+});
