@@ -10,6 +10,7 @@ import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import { packageVersion } from '../src/host/package.ts';
 import { FORMAT } from '../src/protocol/format.ts';
 import type { NodeOptions } from '../src/server/index.ts';
+import { listComputedValues } from '../test/formats/computed-values.ts';
 import { listDeclaredFields } from '../test/formats/declared-types.ts';
 import {
   type GoldenNode,
@@ -55,6 +56,7 @@ for (const mode of MODES) await writeConflictStore(mode);
 await writeDump();
 save('messages.jsonl', `${(await recordMessages()).join('\n')}\n`);
 save('fields.txt', `${listDeclaredFields().join('\n')}\n`);
+save('computed.txt', `${listComputedValues().join('\n')}\n`);
 const manifest: Manifest = { release: release ?? packageVersion(), migrations: hashMigrations() };
 save('manifest.json', `${JSON.stringify(manifest, null, 2)}\n`);
 rmSync(goldenPath(FORMAT), { recursive: true, force: true });

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { decode } from '../../src/protocol/codec.ts';
 import { FORMAT, OLDEST_FORMAT } from '../../src/protocol/format.ts';
 import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
 import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';
 import { listShapes, recordMessages } from './messages.ts';
@@ -25,6 +26,10 @@ describe('the newest format has not changed', () => {
       [...shapes].filter((shape) => !known.has(shape)),
       ADVICE,
     ).toEqual([]);
+  });
+
+  it('in computed keys, hashes and encodings', () => {
+    expect(listComputedValues(), ADVICE).toEqual(readLines(FORMAT, 'computed.txt'));
   });
 
   it('in the SQL schema', () => {

@@ -1,0 +1,69 @@
+import { createMachine } from 'xstate';
+import type { ActorRow } from '../../machines/durable/changes.ts';
+import { toJson } from '../../machines/json.ts';
+import { describeState } from '../../src/actors/model/declarations.ts';
+import { Codec } from '../../src/actors/model/values.ts';
+import { DerivedKeys } from '../../src/actors/step/keys.ts';
+import { DigestTrie } from '../../src/replica/gossip/digest-trie.ts';
+import { ActorTables } from '../../src/replica/raft/actor-tables.ts';
+import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { encodeClientId } from '../../src/stores/postgres/rows.ts';
+
+const ODD_TEXT = 'ä\0\x01/😀\ud800';
+
+/**
+ * Lists keys, hashes and encodings that all releases of one format must compute alike. A change to them keeps every
+ * type and shape, and the fixtures are too small to show it.
+ */
+export function listComputedValues(): string[] {
+  const trie = new DigestTrie();
+  for (const id of ['a', 'b', ODD_TEXT]) trie.set(id, `value of ${id}`);
+  const { root } = createMachine({
+    id: 'm',
+    after: { 5: { actions: 'note' } },
+    invoke: { src: 'call', input: { n: 1 } },
+  });
+  const rich = [
+    undefined,
+    Number.NaN,
+    1n,
+    new Date(1),
+    new Set([1]),
+    /a/g,
+    new Uint8Array([1]),
+    new URL('a:b'),
+  ];
+  const values = {
+    'derived key': [new DerivedKeys(['t/a', 'timer', 'k']).create(['child', ODD_TEXT])],
+    'client id': [ODD_TEXT, 'k'.repeat(200), 'k'.repeat(201)].map((id) => encodeClientId(id).key),
+    digests: [trie.digests('')],
+    declaration: describeState(root),
+    value: rich.map((value) => new Codec().encode([value], String)),
+    item: listActorItems(),
+  };
+  return Object.entries(values).flatMap(([kind, list]) =>
+    list.map((one) => `${kind}: ${JSON.stringify(one)}`),
+  );
+}
+
+/** Returns the items of an actor whose history fills a block, and of deleted actors. */
+function listActorItems(): unknown[] {
+  const items = new StateItems();
+  const tables = new ActorTables(items);
+  const row: ActorRow = {
+    view: toJson({ value: 'a' }),
+    details: '',
+    dueMs: 5,
+    needsRecovery: true,
+    summary: { value: '"a"', status: 'active', version: '1', stamp: '', isRetrying: false },
+    fields: {},
+  };
+  const change = { timeMs: 3, row, emitted: '[]', step: { cause: '{}', limit: 9 } } as const;
+  let revision = 100;
+  for (let step = 0; step < 11; step += 1) tables.apply({ ...change, name: `t/${ODD_TEXT}` }, ++revision);
+  for (const name of ['t/first', 't/second', 't/third']) {
+    tables.apply({ ...change, name }, ++revision);
+    tables.apply({ name, timeMs: 4, row: null }, ++revision);
+  }
+  return [...items.scan('')];
+}
