@@ -16,7 +16,7 @@ const tally = createMachine({
 });
 
 const wide = setup({
-  actors: { call: fromPromise(async () => null), ballast: fromCallback<never, string>(() => {}) },
+  actors: { call: fromPromise(async () => null), ballast: fromCallback<{ type: string }, string>(() => {}) },
 }).createMachine({
   id: 'wide',
   context: { tally: '', started: 0, ended: [] as string[], sent: 0, timers: 0 },
