@@ -7,6 +7,10 @@ import type { order } from '../../examples/order/order.ts';
 import { order as machine } from '../../examples/order/order.ts';
 import { type Cluster, type ClusterActor, connect, RequestFailed } from '../../src/client/index.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
+import { STEP_TIMEOUT_MS } from '../server/in-process.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+
+ignoreStalls();
 
 const directory = mkdtempSync(join(tmpdir(), 'actor-client-'));
 let node: EmbeddedNode;
@@ -14,7 +18,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { order: machine } };
-  node = await startNode(options);
+  node = await startNode({ ...options, stepTimeoutMs: STEP_TIMEOUT_MS });
   cluster = connect(node.url, { deadlineMs: 60_000, timeoutMs: 60_000 });
 });
 afterAll(async () => {

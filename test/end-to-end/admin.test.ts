@@ -6,7 +6,7 @@ import { runCommand } from '../support/command.ts';
 /** `actorum admin` with real nodes. */
 
 const admin = (...args: readonly string[]) =>
-  runCommand(adminCommand, args.includes('--via') ? [...args, '--timeout-s', '20'] : args);
+  runCommand(adminCommand, args.includes('--via') ? [...args, '--timeout-s', '60'] : args);
 
 describe('a cluster of real processes', () => {
   let cluster: ServedCluster;
@@ -15,7 +15,8 @@ describe('a cluster of real processes', () => {
     JSON.parse((await ask(...args, '--json')).stdout);
 
   beforeAll(async () => {
-    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
+    // A transfer must finish within an election timeout, and the new leader must stay.
+    cluster = await ServedCluster.start(['n1', 'n2', 'n3'], '--election-timeout-ms', '4000');
   });
   afterAll(() => cluster.end());
 

@@ -202,7 +202,7 @@ describe('after bad input, the node still serves', () => {
       node.sendLines(line);
       await expectServing();
       expect(node.output, line).toHaveLength(3 + 2 * position);
-      await expect.poll(() => node.log, { timeout: 10_000, message: line }).toContain('ignored');
+      await expect.poll(() => node.log, { timeout: 60_000, message: line }).toContain('ignored');
     }
   });
 

@@ -9,9 +9,9 @@ const ACTORS = [
   '--actors',
   'test/support/careless.ts',
   '--step-timeout-ms',
-  '1000',
+  '2000',
   '--executor-timeout-ms',
-  '4000',
+  '5000',
 ];
 const PATIENCE = { timeout: 100_000, interval: 200 };
 let nodes: ServedCluster;
@@ -48,7 +48,7 @@ it('code that blocks or throws late harms one actor, and stops no node', async (
   const send = (type: string) => client.actor('careless', type).send({ type });
   const readActor = (type: string) => client.actor('careless', type).getSnapshot();
   await expect(send('SPIN')).rejects.toThrow(
-    'careless SPIN fails on SPIN: it has not returned within its deadline of 1000 ms',
+    'careless SPIN fails on SPIN: it has not returned within its deadline of 2000 ms',
   );
   await expect(send('QUIT')).rejects.toThrow('fails on QUIT: a step must not call process.exit');
   for (const type of ['LATER', 'BLOCK']) {

@@ -15,7 +15,11 @@ const executable = findBrowser();
 const PROGRAM = `
 import { connect } from './src/client/index.ts';
 import { waitFor } from 'xstate';
-const cluster = connect();
+import { STEP_TIMEOUT_MS } from '../server/in-process.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+
+ignoreStalls();
+const cluster = connect(undefined, { timeoutMs: 30_000, deadlineMs: 60_000 });
 await cluster.put('visits', 1);
 const seen = [];
 for await (const { value } of cluster.watch('visits')) {
@@ -64,7 +68,7 @@ beforeAll(async () => {
     dataDir,
     http: '127.0.0.1:0',
     actors: { order } as never,
-    electionTimeoutMs: 8000,
+    stepTimeoutMs: STEP_TIMEOUT_MS,
     allowOrigin: origin,
     authorize: ({ action, headers }) => action.startsWith('kv.') || headers.cookie === 'user=ann',
   });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { STEP_TIMEOUT_MS } from '../server/in-process.ts';
 import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
@@ -25,28 +26,30 @@ function writeRelease(directory: string, id: string) {
     import { assign, createMachine } from '${pathToFileURL(createRequire(import.meta.url).resolve('xstate'))}';
     import { price } from '${pathToFileURL(price)}';
     if (existsSync(${JSON.stringify(outage)})) throw new Error('a service is down');
-    console.log('loaded in', process.pid);
+    console.log('loaded price', price, 'in', process.pid);
     export const shop = createMachine({ id: 'shop', on: { BUY: { actions: assign(() => ({ price })) } } });`,
   );
   return { module, price, outage };
 }
 
-describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
+describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', { timeout: 300_000 }, (store) => {
   async function plan(ids: readonly string[]) {
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
-    const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
+    const place =
+      store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema, '--lease-ms', '20000'];
     const nodes = await ServedCluster.plan(ids);
     const client = connect(nodes.urls, { deadlineMs: PATIENCE.timeout });
     onTestFinished(() => {
       client.close();
       return nodes.end();
     });
-    const start = (id: string, file: string) => {
-      nodes.run(id, '--actors', file, '--stop-timeout-ms', '60000', ...place);
+    const start = (id: string, file: string, stepTimeoutMs = STEP_TIMEOUT_MS) => {
+      const timeouts = ['--step-timeout-ms', `${stepTimeoutMs}`, '--stop-timeout-ms', '60000'];
+      nodes.run(id, '--actors', file, ...timeouts, ...place);
       return nodes.ready(id);
     };
     const listStates = async () => {
-      const { items = [] } = JSON.parse(await (await fetch(`${nodes.url('n1')}/actors/healthy`)).text());
+      const { items } = JSON.parse(await (await fetch(`${nodes.url('n1')}/actors/healthy`)).text());
       return items.map(({ value }: { readonly value: string }) => value);
     };
     return { nodes, client, start, listStates };
@@ -91,7 +94,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
 
   it.runIf(SOAK || store === 'Raft')('a step that a full heap has stalled runs again', async () => {
     const { client, start, listStates } = await plan(['n1']);
-    await start('n1', HEALTHY);
+    await start('n1', HEALTHY, 2000);
     await client.actor('healthy', 'a').send({ type: 'WORK', work: 'thrash' });
     await expect.poll(listStates, PATIENCE).toEqual(['succeeded']);
     expect(await client.actor('healthy', 'b').send({ type: 'FINISH' })).toMatchObject({ value: 'succeeded' });
@@ -103,8 +106,14 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     await Promise.all(ids.map((id) => start(id, writeRelease(nodes.directory, id).module)));
     const sick = store === 'Raft' ? await leaderOf(nodes.urls) : 'n1';
     const { module, price, outage } = writeRelease(nodes.directory, sick);
-    const killExecutor = () =>
-      process.kill(Number([...nodes.output(sick).matchAll(/loaded in (\d+)/g)].at(-1)?.[1]), 'SIGKILL');
+    // An election also replaces the executor, so the latest one in the output may have a successor already.
+    const killExecutorsUntil = (text: string) =>
+      vi.waitFor(() => {
+        const output = nodes.output(sick);
+        const pid = Number([...output.matchAll(/loaded price 1 in (\d+)/g)].at(-1)?.[1]);
+        if (!output.includes(text)) process.kill(pid, 'SIGKILL');
+        expect(output).toContain(text);
+      }, PATIENCE);
     const expectService = async () => {
       const bought = await Promise.all(
         [...'abcdefghij'].map((id) => client.actor('shop', id).send({ type: 'BUY' })),
@@ -117,24 +126,19 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     };
 
     writeFileSync(outage, '');
-    killExecutor();
-    await expect.poll(() => nodes.output(sick), PATIENCE).toContain('a service is down');
+    await killExecutorsUntil('a service is down');
     await expectService();
     rmSync(outage);
     await nodes.ready(sick);
 
     writeFileSync(price, 'export const price = 2;');
-    killExecutor();
-    await expectService();
+    await Promise.all([killExecutorsUntil('price.mjs has changed or is gone'), expectService()]);
     await expectExit();
-    expect(nodes.output(sick)).toContain('price.mjs has changed or is gone');
 
     writeRelease(nodes.directory, sick);
     await start(sick, module);
     rmSync(module);
-    killExecutor();
-    await expectService();
+    await Promise.all([killExecutorsUntil('shop.mjs has changed or is gone'), expectService()]);
     await expectExit();
-    expect(nodes.output(sick)).toContain('shop.mjs has changed or is gone');
   });
 });

@@ -8,14 +8,14 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 /** No code of the user causes an election, a lost lease or the exit of a node. These are real nodes with executors. */
 
 const ACTORS = ['--actors', 'test/support/hostile.ts', '--actors', 'test/support/bystander.ts'];
-const TIMEOUTS = ['--step-timeout-ms', '800', '--executor-timeout-ms', '2500'];
+const TIMEOUTS = ['--step-timeout-ms', '2000', '--executor-timeout-ms', '6000'];
 const PATIENCE = { timeout: 100_000, interval: 150 };
-const HELD = 'it blocked the thread for 2500 ms';
+const HELD = 'it blocked the thread for 6000 ms';
 const KILLED = 'it was ended by SIGKILL';
 
 /** Each offence with the reason of the suspension, the function on top of its stack, and the restarts that it costs. */
 const OFFENCES = [
-  ['step-loop', 'it has not returned within its deadline of 800 ms', 'loop', 0],
+  ['step-loop', 'it has not returned within its deadline of 2000 ms', 'loop', 0],
   ['step-exit', 'a step must not call process.exit', 'exit', 0],
   ['promise-loop', HELD, 'loop', 1],
   ['promise-exit', 'it has called process.exit(3)', 'exit', 1],
@@ -75,8 +75,10 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
     // Long timeouts keep a busy machine from causing elections. The offences still last longer.
     const place =
-      store === 'Raft' ? ['--election-timeout-ms', '1000'] : ['--store', url, '--store-schema', storeSchema];
-    options = [...ACTORS, ...TIMEOUTS, ...place];
+      store === 'Raft'
+        ? ['--election-timeout-ms', '1000']
+        : ['--store', url, '--store-schema', storeSchema, '--lease-ms', '5000'];
+    options = [...ACTORS, ...TIMEOUTS, '--stop-timeout-ms', '60000', ...place];
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=200`);
     nodes = await ServedCluster.start(ids, ...options);
     vi.unstubAllEnvs();

@@ -1,12 +1,15 @@
 import { cpSync, renameSync, rmSync, statSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
 import { SOAK } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';
 
 /**
  * Whole nodes that restart without their data directory, or with an old copy of it. `restarted-without-its-log.test.ts` explains the bug.
  */
+
+ignoreStalls();
 
 let cluster: DurableCluster;
 afterEach(() => cluster.destroy());

@@ -41,9 +41,9 @@ it('a replaced node with a slow clock never shows clients an older state, and ac
   expect(await cluster.ask('c1', 'n3', READ)).toMatchObject({ type: 'error', code: 11 });
   await change('n1', { learners: ['n3'] });
   await change('n1', { add: ['n3'] });
-  const found = await cluster.until('c1', 'n3', READ, ({ type }) => type === 'ryw_read_ok');
-  expect(found).toMatchObject({ value: 'before' });
+  const read = () => cluster.until('c1', 'n3', READ, ({ type }) => type === 'ryw_read_ok');
+  expect(await read()).toMatchObject({ value: 'before' });
 
   await cluster.until('c1', 'n3', write('after'), ({ type }) => type === 'write_ok');
-  expect(await cluster.ask('c1', 'n3', READ)).toMatchObject({ value: 'after' });
-}, 60_000);
+  expect(await read()).toMatchObject({ value: 'after' });
+});

@@ -1,7 +1,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { soakOnly } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { startPipedNode } from './inner-node.ts';
 import type { PipedNode } from './piped-node.ts';
+
+ignoreStalls();
 
 const nodes: PipedNode[] = [];
 
@@ -43,13 +46,14 @@ describe('a read by token in a cluster whose other nodes do not run', () => {
     const node = start('--workload', 'ryw-kv');
     node.init(['n1', 'n2', 'n3']);
     await node.reply(1);
-    const sentMs = Date.now();
+    const sentAt = Date.now();
+    const sentMs = performance.now();
     node.send({ type: 'ryw_read', msg_id: 2, key: 'x', last_write_index: 5, prefer_follower: true });
     expect((await node.reply(2)).body).toMatchObject({ type: 'error', code: 11 });
     // The specification allows 900 ms, and a busy machine may need longer. The golden transcripts check the
     // limit in virtual time.
-    expect(Date.now() - sentMs).toBeLessThan(1500);
-    expect(Date.now() - sentMs).toBeGreaterThan(500);
+    expect(performance.now() - sentMs).toBeLessThan(1500);
+    expect(Date.now() - sentAt).toBeGreaterThan(500);
   });
 });
 
@@ -119,10 +123,10 @@ describe('ryw-kv as its specification describes it', () => {
       const node = alone();
       node.send({ type: 'write', msg_id: 2, key: 'x', value: 1 });
       await node.reply(2);
-      const sentMs = Date.now();
+      const sentMs = performance.now();
       node.send({ type: 'ryw_read', msg_id: 3, key: 'x', last_write_index: token, prefer_follower: true });
       expect((await node.reply(3)).body).toMatchObject({ type: 'error', code: 11 });
-      expect(Date.now() - sentMs).toBeLessThan(1500);
+      expect(performance.now() - sentMs).toBeLessThan(1500);
       node.send({ type: 'ryw_read', msg_id: 4, key: 'x', last_write_index: 2 });
       expect((await node.reply(4)).body).toMatchObject({ type: 'ryw_read_ok', value: 1 });
     },

@@ -76,7 +76,8 @@ function createClients(cluster: ServedCluster, mode: Mode) {
       return result;
     } catch (error) {
       const { applied, status } = error as RequestFailed;
-      if (status !== undefined) throw error;
+      // A node that is catching up answers 503.
+      if (status !== undefined && status !== 503) throw error;
       record({ ...event, type: applied === false ? 'fail' : 'info' });
       return undefined;
     }
@@ -125,6 +126,9 @@ async function run(mode: Mode) {
   const acknowledge = async (key: string, node: string) => {
     while (!(await change('write', key, node, node)));
   };
+  // At least one write replaces another, however little the load gets done.
+  await acknowledge('a', 'n1');
+  await acknowledge('a', 'n1');
   let isLoading = true;
   const load = Array.from({ length: 4 }, async () => {
     while (isLoading) {

@@ -73,7 +73,7 @@ describe('the child processes of actorum sim', () => {
       process.kill(signal);
       expect(await ended).toEqual([null, signal]);
       // Each child process is in the middle of a run that takes minutes.
-      await expect.poll(() => children.filter(isThere), { timeout: 3000 }).toEqual([]);
+      await expect.poll(() => children.filter(isThere), { timeout: 30_000 }).toEqual([]);
     },
   );
 

@@ -15,10 +15,14 @@ import { connect } from '../../src/client/index.ts';
 import { OPERATIONS } from '../../src/server/http/route-schemas.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { RaftActors } from '../../src/stores/raft/raft-actors.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { ownNodes } from './own-nodes.ts';
 import { startServer } from './test-server.ts';
 
 /** What a node offers to an application: schemas, a place in its server, an OpenAPI document, and batches. */
+
+ignoreStalls();
 
 const cartWith = (schemas: Schemas) =>
   setup({ schemas }).createMachine({
@@ -65,7 +69,7 @@ beforeAll(async () => {
     dataDir,
     http: '127.0.0.1:0',
     actors,
-    electionTimeoutMs: 8000,
+    stepTimeoutMs: STEP_TIMEOUT_MS,
     logLevel: 'silent',
     allowOrigin: 'http://Localhost:5173/',
     allowHost: ['app.example.com'],

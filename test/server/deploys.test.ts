@@ -4,9 +4,12 @@ import { expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { actorsCommand } from '../../src/cli/actors.ts';
 import { runCommand } from '../support/command.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { type OwnNodes, ownNodes } from './own-nodes.ts';
 
 /** Deploys under running work. test/stores/postgres/conformance.test.ts runs this file on PostgreSQL, too. */
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000 };
 const DAY = 86_400_000;

@@ -6,6 +6,9 @@ import { assign, createMachine } from 'xstate';
 import { isBuilding } from '../../src/host/launcher.ts';
 import { type NodeOptions, startNode } from '../../src/server/index.ts';
 import { hasPostgres, PostgresServer } from '../support/postgres.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+
+ignoreStalls();
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-reload-'));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -7,16 +7,17 @@ import { makeFastFolder } from '../support/fast-folder.ts';
 import { SOAK } from '../support/more.ts';
 import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { freePorts } from '../support/served-cluster.ts';
+import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
 
 /** Whether test/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
-/** The store of a single node that a whole file shares. A busy machine must not interrupt its steps. */
+/** The store of a single node that a whole file shares. */
 export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'actors'>> {
-  if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000, stepTimeoutMs: 5000 };
+  if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000, stepTimeoutMs: STEP_TIMEOUT_MS };
   const { store, storeSchema } = await newSchema();
-  return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: 5000 };
+  return { store, storeSchema, leaseMs: 20_000, stepTimeoutMs: STEP_TIMEOUT_MS };
 }
 
 export type OwnNodes = {
@@ -60,8 +61,7 @@ export async function ownNodes(
       http: addresses[position],
       logLevel: 'error',
       stopTimeoutMs: 0,
-      // A busy machine must not interrupt a step.
-      stepTimeoutMs: 5000,
+      stepTimeoutMs: STEP_TIMEOUT_MS,
       actors: code,
       ...storeOf(position),
       ...more,

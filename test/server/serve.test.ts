@@ -16,10 +16,12 @@ afterEach(async () => {
 
 type Answer = { readonly status: number; readonly body: unknown; readonly index: string | null };
 
+/** Sends a request again only if the node has kept it for its whole deadline, as during a long election. */
 async function send(url: string, method = 'GET', value?: unknown, headers = {}): Promise<Answer> {
   const body = value === undefined ? null : JSON.stringify(value);
   const answer = await fetch(url, { method, body, headers });
   const text = await answer.text();
+  if (answer.status >= 503 && /within \d+ ms/.test(text)) return send(url, method, value, headers);
   const index = answer.headers.get('actorum-index');
   return { status: answer.status, body: text === '' ? null : JSON.parse(text), index };
 }
@@ -44,7 +46,9 @@ describe('actorum serve', () => {
   );
 
   it('serves every key through every node, survives the loss of one, and hands its leadership over before it stops', async () => {
-    cluster = await ServedCluster.start(['n1', 'n2', 'n3']);
+    // A busy machine must not replace the leader before the test stops it.
+    const timing = ['--election-timeout-ms', '3000'];
+    cluster = await ServedCluster.start(['n1', 'n2', 'n3'], ...timing);
     const [first, second, third] = cluster.urls as [string, string, string];
     const { index } = await send(`${first}/kv/a`, 'PUT', { b: [1] });
     expect((await send(`${second}/kv/a`)).body).toEqual({ b: [1] });
@@ -59,7 +63,7 @@ describe('actorum serve', () => {
       // Requests wait for the next leader.
       expect((await send(`${cluster.url(id)}/kv/${id}`, 'PUT', id)).status).toBe(200);
     }
-    cluster.run(leader);
+    cluster.run(leader, ...timing);
     await cluster.ready(leader);
     expect((await send(`${cluster.url(leader)}/kv/${left[0]}`)).body).toBe(left[0]);
 

@@ -161,7 +161,9 @@ export async function leaderOf(urls: readonly string[]): Promise<string> {
   for (;;) {
     for (const url of urls) {
       const answer = await fetch(`${url}/members`, { signal: AbortSignal.timeout(1000) }).catch(() => null);
-      const { leader } = ((await answer?.json()) ?? {}) as { readonly leader?: string | null };
+      const { leader } = ((await answer?.json().catch(() => null)) ?? {}) as {
+        readonly leader?: string | null;
+      };
       if (leader) return leader;
     }
   }

@@ -14,9 +14,13 @@ import { checkOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serving.ts';
 import type { bystander } from '../support/bystander.ts';
 import { freePorts } from '../support/served-cluster.ts';
-import { codeOf } from './in-process.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+import { codeOf, STEP_TIMEOUT_MS } from './in-process.ts';
+
+ignoreStalls();
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-node-'));
+const USUAL = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', stepTimeoutMs: STEP_TIMEOUT_MS };
 let node: EmbeddedNode | null = null;
 
 afterEach(async () => {
@@ -26,13 +30,7 @@ afterEach(async () => {
 });
 
 it('runs machines inside another program, and remembers them', async () => {
-  // A busy machine must not interrupt a step.
-  const options = {
-    dataDir: join(directory, 'n1'),
-    http: '127.0.0.1:0',
-    actors: { order },
-    electionTimeoutMs: 8000,
-  };
+  const options = { ...USUAL, actors: { order } };
   node = await startNode(options);
   const paying = await node.send('order', 'o-1', { type: 'PAY', amount: 5 });
   expect(paying).toMatchObject({ value: 'charging', context: { amount: 5 } });
@@ -67,7 +65,7 @@ it('takes inputs and events that are no JSON, and shares idempotency keys with H
     context: ({ input }) => ({ year: (input as Date).getUTCFullYear() }),
     on: { ADD: { actions: assign({ year: ({ context }) => context.year + 1 }) } },
   });
-  node = await startNode({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { 'a b/c': dated } });
+  node = await startNode({ ...USUAL, actors: { 'a b/c': dated } });
   expect((await node.create('a b/c', 'x', { input: new Date(0) })).context).toEqual({ year: 1970 });
   const first = await node.send('a b/c', 'x', { type: 'ADD' }, { idempotencyKey: 'k' });
   const init = { method: 'POST', body: '{"type": "ADD"}', headers: { 'idempotency-key': 'k' } };
@@ -87,13 +85,7 @@ it('runs no more promises at once than maxPromises', async () => {
   let calls = 0;
   const src = fromPromise(() => new Promise(() => void calls++));
   const job = createMachine({ meta: { sources: { work: { concurrency: 9 } } }, invoke: { id: 'work', src } });
-  node = await startNode({
-    dataDir: join(directory, 'n1'),
-    http: '127.0.0.1:0',
-    actors: { job },
-    maxPromises: 2,
-    stopTimeoutMs: 0,
-  });
+  node = await startNode({ ...USUAL, actors: { job }, maxPromises: 2, stopTimeoutMs: 0 });
   for (const id of 'abcde') await node.create('job', id);
   expect(calls).toBe(2);
 });
@@ -123,7 +115,7 @@ it('says when the outcome of a call is unknown', async () => {
 });
 
 it('stops, even if its disk fails during the last sync', async () => {
-  const options = checkOptions({ dataDir: join(directory, 'n1'), http: '127.0.0.1:0' });
+  const options = checkOptions(USUAL);
   const serving = (await serve(options, codeOf(), createLogger('silent'))) ?? expect.fail();
   const { replica } = serving.node ?? expect.fail();
   await serving.ready();
@@ -141,7 +133,7 @@ it('says which option is wrong', async () => {
 });
 
 it('runs the machines of a module in another process, with their schemas', async () => {
-  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', stopTimeoutMs: 0 };
+  const options = { ...USUAL, stopTimeoutMs: 0 };
   await expect(startNode({ ...options, actors: 'none.ts' })).rejects.toThrow('there is no file "none.ts"');
   const actors = new URL('../support/bystander.ts', import.meta.url);
   const started = await startNode<{ bystander: typeof bystander }>({
@@ -173,12 +165,7 @@ it('is not ready while its module fails to load again, and then goes on', async 
     setInterval(() => isBroken() && process.exit(1), 20);
     export const lamp = createMachine({ id: 'lamp', on: { PING: { actions: () => {} } } });`,
   );
-  const started = await startNode({
-    dataDir: join(directory, 'n1'),
-    http: '127.0.0.1:0',
-    actors,
-    logLevel: 'silent',
-  });
+  const started = await startNode({ ...USUAL, actors, logLevel: 'silent' });
   node = started as never;
   const askReady = async () => (await fetch(`${started.url}/ready`)).text();
   writeFileSync(flag, '');
@@ -202,7 +189,7 @@ it('shows no step and no invocation the async context of a request', async () =>
       resting: { after: { 1: { actions: look } } },
     },
   });
-  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0', actors: { job } };
+  const options = { ...USUAL, actors: { job } };
   const started = await tenant.run('first', () => startNode(options));
   node = started as never;
   await Promise.all(['a', 'b'].map((id) => tenant.run(id, () => started.send('job', id, { type: 'GO' }))));
@@ -210,11 +197,10 @@ it('shows no step and no invocation the async context of a request', async () =>
 });
 
 it('starts beside the files that file managers and file systems leave in its directory', async () => {
-  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0' };
-  mkdirSync(join(options.dataDir, 'lost+found'), { recursive: true });
-  await (await startNode(options)).stop();
-  for (const name of ['.DS_Store', '._data.mdb', 'Thumbs.db']) writeFileSync(join(options.dataDir, name), '');
-  node = await startNode(options);
+  mkdirSync(join(USUAL.dataDir, 'lost+found'), { recursive: true });
+  await (await startNode(USUAL)).stop();
+  for (const name of ['.DS_Store', '._data.mdb', 'Thumbs.db']) writeFileSync(join(USUAL.dataDir, name), '');
+  node = await startNode(USUAL);
   expect((await fetch(`${node.url}/ready`)).status).toBe(200);
 });
 
@@ -224,12 +210,7 @@ it('keeps undefined fields in the snapshots of calls, reads and streams', async 
     context: { coupon: 'x' } as object,
     on: { CLEAR: { actions: assign(() => cleared) } },
   });
-  node = await startNode({
-    dataDir: join(directory, 'n1'),
-    http: '127.0.0.1:0',
-    actors: { cart },
-    electionTimeoutMs: 8000,
-  });
+  node = await startNode({ ...USUAL, actors: { cart } });
   const cluster = connect([node.url], { timeoutMs: 30_000, deadlineMs: 60_000 });
   onTestFinished(() => cluster.close());
   await node.create('cart', 'c');

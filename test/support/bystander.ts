@@ -28,7 +28,7 @@ export const bystander = setup({
     // It has no cleanup, so only the end of its process stops it.
     listening: { invoke: { src: fromCallback(({ self }) => announce('listen', self.sessionId)) } },
     waiting: calling(() => sleep(1500)),
-    computing: calling(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600)),
+    computing: calling(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2200)),
     over: {},
   },
 });

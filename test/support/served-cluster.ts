@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 
@@ -118,24 +118,44 @@ export class ServedCluster {
 }
 
 /** These ports are below the ephemeral range, from which any new connection could take one before its server listens. */
-const PORTS = { first: 12_000, count: 20_000 } as const;
-/** Test processes start at different places, and each counts up from there. */
-let portOffset = 2 * randomInt(PORTS.count / 2);
+const PORTS = { first: 12_000, blocks: 200, blockSize: 100 } as const;
+const ownPorts = claimPorts();
 
+/** Returns ports that nothing listens on, and that no other caller gets, in this process or in another one. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
-    // Leave a gap, because a node listens for peers on the port after its HTTP port by default.
-    portOffset = (portOffset + 2) % PORTS.count;
-    const port = PORTS.first + portOffset;
-    if (await isFree(port)) ports.push(port);
+    const { value: port } = await ownPorts.next();
+    const probe = await tryListening(port);
+    if (probe === null) continue;
+    await once(probe.close(), 'close');
+    ports.push(port);
   }
   return ports;
 }
 
-function isFree(port: number): Promise<boolean> {
+/**
+ * Yields the ports of blocks that this process owns. It locks a block by listening on its first port until the exit.
+ * A probe alone is not enough, because a port is also free while its node starts or restarts.
+ */
+async function* claimPorts(): AsyncGenerator<number, never> {
+  const { first, blocks, blockSize } = PORTS;
+  const start = randomInt(blocks);
+  for (let tried = 0; tried < blocks; tried += 1) {
+    const lockPort = first + ((start + tried) % blocks) * blockSize;
+    const lock = await tryListening(lockPort);
+    if (lock === null) continue;
+    lock.unref();
+    // Leave gaps, because a node listens for peers on the port after its HTTP port by default.
+    for (let offset = 2; offset < blockSize; offset += 2) yield lockPort + offset;
+  }
+  throw new Error(`all ${blocks} blocks of ports from ${first} are in use`);
+}
+
+/** Resolves with null if the port is in use. */
+function tryListening(port: number): Promise<Server | null> {
   return new Promise((resolve) => {
-    const server = createServer().once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+    const server = createServer((socket) => socket.destroy()).once('error', () => resolve(null));
+    server.listen(port, '127.0.0.1', () => resolve(server));
   });
 }

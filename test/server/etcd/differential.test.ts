@@ -8,9 +8,12 @@ import { etcdOptions } from '../../support/etcd.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { EtcdClient, type Message } from './etcd-client.ts';
 import { KEYS, RandomCalls } from './random-calls.ts';
+
+ignoreStalls();
 
 /** Sends the same random calls to a node and to a real etcd. The soak draws a seed, and `SEED=N` repeats a run. */
 const SEED = Number(process.env.SEED ?? (SOAK ? freshSeed() : 804183854));
@@ -120,7 +123,7 @@ it.skipIf(!isInstalled('etcd'))(
       // Now each watch gets further events, so one that has missed some cannot pass for a late one.
       await compare('kv/deleterange', { key: KEYS[0], range_end: btoa('\0') });
       for (const key of KEYS) await compare('kv/put', { key });
-      await vi.waitFor(() => expect(ours.watched).toEqual(theirs.watched), { timeout: 20_000 });
+      await vi.waitFor(() => expect(ours.watched).toEqual(theirs.watched), PATIENCE);
       for (let i = 0; i < 2; i += 1) {
         const revision = calls.recentRevision();
         compactions.add(revision);

@@ -15,10 +15,13 @@ import { type Certificate, createAuthority } from '../../support/certificates.ts
 import { runCommand } from '../../support/command.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { MemoryNode } from '../memory-node.ts';
 import { askPlainly, readText, sendPlainly } from '../plain-request.ts';
 import { EtcdClient, type Message } from './etcd-client.ts';
+
+ignoreStalls();
 
 const PATIENCE = { timeout: 60_000 };
 const key = btoa('a');
@@ -97,7 +100,7 @@ describe('streams', () => {
     expect(revisionsOf(stream.responses.slice(0, Number(findProgress())))).toEqual(written);
     await client.call('kv/deleterange', ALL);
     stream.write({ cancel_request: {} });
-    await expect.poll(() => stream.responses.at(-1).canceled, PATIENCE).toBe(true);
+    await expect.poll(() => stream.responses.some(({ canceled }) => canceled), PATIENCE).toBe(true);
     expect(stream.responses.filter(({ events }) => events?.[0].type).map(({ fragment }) => fragment)).toEqual(
       [true, true, undefined],
     );

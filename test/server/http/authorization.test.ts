@@ -13,9 +13,12 @@ import { loadMachines } from '../../../src/server/load-machines.ts';
 import { checkOptions } from '../../../src/server/options.ts';
 import type { Serving } from '../../../src/server/running-node.ts';
 import { serve } from '../../../src/server/serving.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { codeOf } from '../in-process.ts';
 import { onPostgres, sharedStore } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
+
+ignoreStalls();
 
 const SECRET = 'the-secret';
 type Context = { owner: string; card: string; since: Map<string, Date> };

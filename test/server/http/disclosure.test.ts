@@ -2,10 +2,13 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { assign, emit, setup } from 'xstate';
 import { connect } from '../../../src/client/index.ts';
 import type { Authorize } from '../../../src/server/index.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { type OwnNodes, onPostgres, ownNodes } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
 
 /** Which permission data needs, whatever route it takes. Each secret is marked with the permission that reveals it. */
+
+ignoreStalls();
 
 const note = setup({ types: { context: {} as { text: string } } }).createMachine({
   context: { text: '' },
@@ -198,6 +201,8 @@ describe('a client without the permission `history`', () => {
     await set(nodes, 'a', 'seen');
     // Each request looks like that of another client, so only cursors can prove a position. Streams break after a step.
     const guest = connect(nodes.urls, {
+      deadlineMs: 60_000,
+      timeoutMs: 60_000,
       fetch: async (url, init) => {
         const isStream = JSON.stringify(init?.headers).includes('event-stream');
         if (isStream) for (const text of ['missed', 'latest']) await set(nodes, 'a', text);

@@ -5,6 +5,10 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { connect } from '../../../src/client/index.ts';
 import { startNode } from '../../../src/server/index.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+import { STEP_TIMEOUT_MS } from '../in-process.ts';
+
+ignoreStalls();
 
 const counter = createMachine({
   context: { count: 0 },
@@ -16,6 +20,7 @@ const node = await startNode({
   http: '127.0.0.1:0',
   allowHost: 'app.example.com',
   actors: { counter },
+  stepTimeoutMs: STEP_TIMEOUT_MS,
   authorize: ({ headers }) => headers.cookie === 'user=ann',
 });
 afterAll(async () => {

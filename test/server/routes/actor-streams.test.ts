@@ -3,7 +3,10 @@ import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate'
 import { connect } from '../../../src/client/index.ts';
 import { DELTA_JSON } from '../../../src/protocol/snapshot-deltas.ts';
 import type { Authorize } from '../../../src/server/index.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 20 };
 const LONG = Array.from({ length: 4000 }, (_, at) => `ü😀${at}`).join(' ');

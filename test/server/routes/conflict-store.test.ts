@@ -13,7 +13,10 @@ import type { NodeOptions } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { makeFolder, startConflictNode } from '../conflict-nodes.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 30_000, interval: 50 };
 const RAFT = { workload: undefined, mode: undefined } as const;

@@ -4,7 +4,10 @@ import { expect, it } from 'vitest';
 import { assign, createMachine, emit, sendTo } from 'xstate';
 import type { ActorFilter } from '../../../src/client/index.ts';
 import { MORE } from '../../support/more.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 const counterWith = (more: object = {}) =>
   createMachine({

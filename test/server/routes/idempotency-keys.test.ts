@@ -7,7 +7,10 @@ import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { type Cluster, connect } from '../../../src/client/index.ts';
 import { runCommand } from '../../support/command.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { onPostgres, ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 

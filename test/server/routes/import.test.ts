@@ -12,7 +12,10 @@ import {
 } from 'xstate';
 import type { Authorize } from '../../../src/server/index.ts';
 import { startTestNode } from '../../../src/testing/index.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 20 };
 const DAY = 86_400_000;

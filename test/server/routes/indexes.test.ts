@@ -8,7 +8,10 @@ import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import type { Authorize, DurableMeta } from '../../../src/server/index.ts';
 import { runCommand } from '../../support/command.ts';
 import { MORE } from '../../support/more.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { type OwnNodes, ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 type Indexes = NonNullable<DurableMeta['indexes']>;
 

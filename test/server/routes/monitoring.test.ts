@@ -10,7 +10,11 @@ import { traceRequest } from '../../../src/actors/step/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { freePorts } from '../../support/served-cluster.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+import { STEP_TIMEOUT_MS } from '../in-process.ts';
 import { leaderOf } from '../served-cluster.ts';
+
+ignoreStalls();
 
 const PATIENCE = { timeout: 60_000 };
 const directory = mkdtempSync(join(tmpdir(), 'actorum-monitoring-'));
@@ -23,6 +27,7 @@ async function start(actors: { [type: string]: AnyStateMachine }, options: NodeO
     http: '127.0.0.1:0',
     logLevel: 'silent',
     stopTimeoutMs: 0,
+    stepTimeoutMs: STEP_TIMEOUT_MS,
     actors,
     ...options,
   });
@@ -72,7 +77,12 @@ it('every way to fail is a log line with the type and the id', async () => {
     return String(line).startsWith('{') && lines.push(JSON.parse(String(line))) > 0;
   });
   const logged = () => lines.flatMap(({ type, id, text }) => (text.startsWith(`${type} ${id} `) ? [id] : []));
-  const options = { logLevel: 'warn', logFormat: 'json', executorTimeoutMs: 1000 } as const;
+  const options = {
+    logLevel: 'warn',
+    logFormat: 'json',
+    stepTimeoutMs: 1000,
+    executorTimeoutMs: 2000,
+  } as const;
 
   const node = await start({ job }, options);
   for (const id of ['message', 'unreadable']) await node.create('job', id);

@@ -74,7 +74,7 @@ describe('the HTTP interface for operators', () => {
   });
 
   it('logs requests that fail', async () => {
-    server = await startServer();
+    server = await startServer({ limits: { slowMs: 120_000 } });
     server.node.failures = [{ code: 0, text: 'no answer in time' }];
     await ask('/kv/a%0Ab');
     await ask('/health');

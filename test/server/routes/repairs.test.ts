@@ -10,9 +10,12 @@ import {
   sendTo,
   setup,
 } from 'xstate';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
 
 /** Pause, resume, replace, retry and delete, on real nodes. */
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 type Call = { src: string; key: string; input: unknown; signal: AbortSignal; resolve(output: unknown): void };

@@ -6,9 +6,12 @@ import { type ConnectOptions, connect, type Watch } from '../../../src/client/in
 import type { HttpOptions } from '../../../src/server/app.ts';
 import { createHook } from '../../../src/server/http/authorization.ts';
 import { canGrow } from '../../../src/stores/raft/growth-gate.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { askPlainly } from '../plain-request.ts';
 import { startServer } from '../test-server.ts';
+
+ignoreStalls();
 
 const LONG = { ttlMs: 600_000 };
 

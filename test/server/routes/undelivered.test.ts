@@ -4,7 +4,10 @@ import { type AnyEventObject, assign, createMachine, enqueueActions } from 'xsta
 import { actorsCommand } from '../../../src/cli/actors.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { runCommand } from '../../support/command.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 100 };
 

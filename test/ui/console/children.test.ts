@@ -2,6 +2,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createMachine, sendTo } from 'xstate';
 import { ownNodes } from '../../server/own-nodes.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 const executable = findBrowser();

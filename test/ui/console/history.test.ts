@@ -10,7 +10,10 @@ import { countsOf } from '../../../src/ui/console/counts.ts';
 import { changesOf, pathText, testOf } from '../../../src/ui/console/history.ts';
 import { actorLink, listLink, placeOf } from '../../../src/ui/console/places.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { parcelFixture } from './parcel.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 10 };
 

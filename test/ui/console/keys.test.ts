@@ -4,6 +4,9 @@ import { connect } from '../../../src/client/index.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { startConflictNode } from '../../server/conflict-nodes.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 const KEY = 'carts/<b>ada</b>?#%';
@@ -21,7 +24,7 @@ describe.skipIf(executable === null)('the keys of the console', () => {
   /** Writes values to a new node, and opens their key through the list. */
   async function openKey(options: NodeOptions, ...values: string[]) {
     const { url } = await startConflictNode(options);
-    const cluster = connect(url, { deadlineMs: PATIENT.timeout });
+    const cluster = connect(url, { deadlineMs: PATIENT.timeout, timeoutMs: PATIENT.timeout });
     for (const value of values) await cluster.put(KEY, value);
     await page.goto(`${url}/ui/`);
     await page.getByRole('link', { name: 'Keys' }).click();

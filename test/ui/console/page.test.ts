@@ -7,10 +7,14 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
+import { STEP_TIMEOUT_MS } from '../../server/in-process.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { parcelFixture } from './parcel.ts';
 
 /** The console of a node with tokens, below a prefix. The tests share one page, and run in this order. */
+
+ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 const HOSTILE = '<img src=x onerror=alert(1)>/?#%"';
@@ -37,7 +41,7 @@ describe.skipIf(executable === null)('the console', () => {
     const folder = mkdtempSync(join(tmpdir(), 'actorum-console-'));
     const tokenFile = join(folder, 'tokens');
     writeFileSync(tokenFile, `${READER} read\n${ADMIN} admin\n`, { mode: 0o600 });
-    const options = { http: '127.0.0.1:0', logLevel: 'error', electionTimeoutMs: 8000 } as const;
+    const options = { http: '127.0.0.1:0', logLevel: 'error', stepTimeoutMs: STEP_TIMEOUT_MS } as const;
     node = await startNode({ ...options, dataDir: join(folder, 'data'), tokenFile, actors: { parcel } });
     const proxy = createServer((asked, answer) => {
       const { url = '', method, headers } = asked;

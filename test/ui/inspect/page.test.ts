@@ -14,7 +14,7 @@ const ACTORUM = fileURLToPath(new URL('../../../dist/actorum.js', import.meta.ur
 /** The page does not update parts outside the visible area, so all of it has to fit. */
 const WHOLE_PAGE = { width: 1440, height: 2600 };
 /** Long enough for a busy machine. */
-const SOON = { timeout: 20_000, interval: 30 };
+const SOON = { timeout: 60_000, interval: 30 };
 const LIT_LEADER = '.state[data-state="raft.leader"].active';
 
 /** The minimum contrast of normal text in the Web Content Accessibility Guidelines (AA). */

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -18,6 +18,7 @@ import { Tracer } from '../../../src/trace/tracer.ts';
 import { StatelySender } from '../../../src/ui/inspect/stately.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { runCommand } from '../../support/command.ts';
+import { freePorts } from '../../support/served-cluster.ts';
 import { HEADER } from './run.ts';
 
 type Message = {
@@ -32,11 +33,8 @@ type Message = {
 const PATIENT = { timeout: 60_000 };
 
 async function findFreePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
+  const [port] = await freePorts(1);
+  return port as number;
 }
 
 /** A plain WebSocket server, with the messages of each connection. */
