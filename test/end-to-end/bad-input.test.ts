@@ -1,8 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SOAK } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { PipedNode } from './piped-node.ts';
+
+ignoreStalls();
 
 let node: PipedNode;
 let number = 100;

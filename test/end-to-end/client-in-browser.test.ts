@@ -7,18 +7,18 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { order } from '../../examples/order/order.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
+import { STEP_TIMEOUT_MS } from '../server/in-process.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../support/browser.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 
 /** A page that reaches a node in both ways of docs/access.md: keys through its own server, and actors at another origin. */
+
+ignoreStalls();
 
 const executable = findBrowser();
 const PROGRAM = `
 import { connect } from './src/client/index.ts';
 import { waitFor } from 'xstate';
-import { STEP_TIMEOUT_MS } from '../server/in-process.ts';
-import { ignoreStalls } from '../support/stalls.ts';
-
-ignoreStalls();
 const cluster = connect(undefined, { timeoutMs: 30_000, deadlineMs: 60_000 });
 await cluster.put('visits', 1);
 const seen = [];

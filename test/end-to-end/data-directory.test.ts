@@ -16,11 +16,14 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { PipedNode } from './piped-node.ts';
 
 // The data directory of a node: only one process can use it, and damage in its files is detected.
+
+ignoreStalls();
 
 let root: string;
 let directory: string;

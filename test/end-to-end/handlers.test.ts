@@ -4,9 +4,12 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { hashMembers } from '../../src/replica/cluster-identity.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { PipedNode } from './piped-node.ts';
+
+ignoreStalls();
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-solutions-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

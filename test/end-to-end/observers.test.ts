@@ -10,8 +10,11 @@ import type { TraceRecord } from '../../src/trace/format.ts';
 import { parseHeader, parseRecord } from '../../src/trace/reader.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
 import { startPipedNode } from './inner-node.ts';
 import { BUNDLE, NodeProcess } from './node-process.ts';
+
+ignoreStalls();
 
 let folder = '';
 beforeAll(() => {

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
@@ -75,8 +76,14 @@ export async function ownNodes(
     giveBack?.();
     rmSync(directory, { recursive: true, force: true });
   });
-  const ask: OwnNodes['ask'] = (method, path, body, headers = {}) =>
-    askPlainly(urls[0] + path, method, typeof body === 'string' ? body : JSON.stringify(body), headers);
+  const ask: OwnNodes['ask'] = async (method, path, body, headers = {}) => {
+    const text = typeof body === 'string' ? body : JSON.stringify(body);
+    const answer = await askPlainly(urls[0] + path, method, text, headers);
+    // A worker refuses a request, without applying it, if a slow database delays it.
+    if (answer.status !== 503 || !onPostgres()) return answer;
+    await sleep(50);
+    return ask(method, path, body, headers);
+  };
   return {
     client,
     urls,

@@ -1,13 +1,15 @@
+import { createRequire } from 'node:module';
 import { beforeAll } from 'vitest';
 import { onPostgres } from '../server/own-nodes.ts';
 
-const TICK_MS = 25;
-/** The longest gap between two readings of the clock that counts in full. */
-const MAX_GAP_MS = 2 * TICK_MS;
+const require = createRequire(import.meta.url);
+const CLOCK = require.resolve('./active-clock.cjs');
+const installActiveClock: () => () => void = require(CLOCK);
 
 /**
- * Stops the monotonic clock whenever this process gets no CPU, for all tests of the calling file. Nodes in this process
- * measure their timeouts with that clock, so a stall causes no election and fails no request.
+ * Stops the monotonic clock of this process, and that of each child, while the process gets no CPU. This lasts for all
+ * tests of the calling file. Nodes measure their timeouts with that clock, so a stall fails no request, and causes no
+ * election among the nodes of one process.
  *
  * A blocked thread looks the same. Do not use this function in a test that must notice one.
  */
@@ -15,20 +17,12 @@ export function ignoreStalls(): void {
   // A worker derives the time of its database from this clock, and the database does not stall with it.
   if (onPostgres()) return;
   beforeAll(() => {
-    const { now } = performance;
-    let readMs = now.call(performance);
-    let activeMs = readMs;
-    const readActive = () => {
-      const realMs = now.call(performance);
-      activeMs += Math.min(realMs - readMs, MAX_GAP_MS);
-      readMs = realMs;
-      return activeMs;
-    };
-    const ticks = setInterval(readActive, TICK_MS).unref();
-    performance.now = readActive;
+    const { NODE_OPTIONS = '' } = process.env;
+    process.env.NODE_OPTIONS = `${NODE_OPTIONS} --require ${JSON.stringify(CLOCK)}`;
+    const restoreClock = installActiveClock();
     return () => {
-      clearInterval(ticks);
-      performance.now = now;
+      restoreClock();
+      process.env.NODE_OPTIONS = NODE_OPTIONS;
     };
   });
 }

@@ -40,15 +40,15 @@ const pay = (to: string, as: string, count: number, first = 0) => ({ type: 'PAY'
 it('events that a rollback does not know are shown, backed up, and delivered once after the next deploy', async () => {
   // More than one window of the outbox.
   const COUNT = 300;
-  const { ask, restart, urls, directory } = await ownNodes(AFTER, 1, SILENT);
+  const { ask, client, restart, urls, directory } = await ownNodes(AFTER, 1, SILENT);
   await ask('PUT', '/actors/account/shop', {});
   await ask('POST', '/actors/account/shop/pause', {});
   expect(await ask('POST', '/actors/account/buyer', pay('shop', 'REFUND', COUNT))).toMatchObject({
     status: 200,
   });
-  await ask('POST', '/actors/account/buyer', pay('shop', 'CREDIT', 1, -1));
+  await client.actor('account', 'buyer').send(pay('shop', 'CREDIT', 1, -1));
   await restart(BEFORE);
-  await ask('POST', '/actors/account/shop/resume', {});
+  await client.actor('account', 'shop').resume();
   const shop = async () => (await ask('GET', '/actors/account/shop')).body;
   await expect.poll(shop, PATIENT).toMatchObject({ context: { credited: [-1] }, undeliveredCount: COUNT });
   const numbers = Array.from({ length: COUNT }, (_, n) => n);
@@ -58,7 +58,7 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
   );
   // A new owner counts them, and they still block nothing.
   await restart(BEFORE);
-  await ask('POST', '/actors/account/buyer', pay('shop', 'CREDIT', 1, -2));
+  await client.actor('account', 'buyer').send(pay('shop', 'CREDIT', 1, -2));
   await expect.poll(shop, PATIENT).toMatchObject({ context: { credited: [-1, -2] } });
   await expect
     .poll(
