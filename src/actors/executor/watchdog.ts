@@ -2,7 +2,7 @@ import type { Debugger } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { type MessagePort, workerData } from 'node:worker_threads';
-import { monotonicMs, sleep } from '../../host/clock.ts';
+import { monotonicMs, sleep, sleepActive } from '../../host/clock.ts';
 import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 
 /**
@@ -34,8 +34,10 @@ export type LastWords = {
 };
 
 const TICK_MS = 50;
-/** How long to wait for the main thread's stack trace. None is available while that thread is in native code. */
-const STACK_MS = 250;
+/** How long to wait for the main thread to answer the debugger. It cannot while it is in native code. */
+const ANSWER_MS = 250;
+/** How much longer to wait for the stack trace of a thread that has answered. Attaching is slow on a busy machine. */
+const STACK_MS = 3000;
 /** The minimum time to wait for a ping, so a short executor timeout does not mistake a busy node for a dead one. */
 const MIN_SILENCE_MS = 2000;
 const MAX_FRAMES = 30;
@@ -56,6 +58,8 @@ let silentMs = 0;
 let isDebugging = false;
 /** True while the watchdog's debugger attaches to the main thread. That time is not charged to the running task. */
 let isAttaching = false;
+/** Whether the main thread has answered in the current debugger session. */
+let hasAnswered = false;
 let isEnding = false;
 
 /**
@@ -81,7 +85,10 @@ async function debug(onStack?: (stack: string) => boolean): Promise<void> {
     }),
   );
   try {
-    await session.post('Debugger.enable');
+    const answered = session.post('Runtime.getIsolateId').then(() => {
+      hasAnswered = true;
+    });
+    await Promise.all([answered, session.post('Debugger.enable')]);
     isAttaching = false;
     if (isPaused) {
       step = { ...step, userMs: 0, runtimeMs: 0 };
@@ -96,6 +103,7 @@ async function debug(onStack?: (stack: string) => boolean): Promise<void> {
   } finally {
     session.disconnect();
     isDebugging = false;
+    hasAnswered = false;
     isAttaching = false;
   }
 }
@@ -171,8 +179,8 @@ async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
     return false;
   });
   await Promise.race([
-    found.then(() => (stack === undefined ? sleep(STACK_MS) : undefined)),
-    sleep(STACK_MS),
+    found.then(() => (stack === undefined ? sleep(ANSWER_MS) : undefined)),
+    sleepActive(ANSWER_MS).then(() => (hasAnswered ? sleepActive(STACK_MS) : undefined)),
   ]);
   isEnding = held.has(label);
   const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
