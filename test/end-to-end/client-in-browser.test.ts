@@ -87,7 +87,7 @@ it('the client works in a browser', async ({ skip }) => {
     const page = await browser.newPage();
     const { errors } = watch(page);
     await page.goto(`${origin}/#${node.url}`);
-    await page.waitForFunction('document.title !== ""', undefined, { timeout: 60_000 });
+    await page.waitForFunction('document.title !== ""', undefined, { timeout: 0 });
     expect([JSON.parse(await page.title()), errors]).toEqual([[[1, 2, 3], 1, 20], []]);
   } finally {
     await browser.close();

@@ -6,7 +6,6 @@ import type { Body } from './node-process.ts';
 
 // The conflict store with real disks and kill -9.
 
-const TIMEOUT_MS = 120_000;
 let cluster: DurableCluster;
 
 afterEach(() => cluster.destroy());
@@ -100,7 +99,6 @@ it.each([1, ...soakOnly(3)])(
       }
     }
   },
-  TIMEOUT_MS,
 );
 
 it.runIf(SOAK)(
@@ -130,7 +128,6 @@ it.runIf(SOAK)(
     await until('n2', { type: 'vv_read', key: 'gone' }, (body) => valuesOf(body).length === 1);
     expect(await cluster.end('n2')).toBe(0);
   },
-  TIMEOUT_MS,
 );
 
 async function until(node: string, request: Body, isDone: (body: Body) => boolean): Promise<Body> {

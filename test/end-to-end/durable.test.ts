@@ -14,7 +14,6 @@ import { type Body, NodeProcess } from './node-process.ts';
 
 ignoreStalls();
 
-const TIMEOUT_MS = 120_000;
 let cluster: DurableCluster;
 
 afterEach(() => cluster.destroy());
@@ -125,24 +124,20 @@ async function killAndRestart(names: readonly string[]): Promise<void> {
   await Promise.all(names.map((name) => cluster.start(name)));
 }
 
-it(
-  'after kill -9 of nodes during writes, every acknowledged write can be read',
-  async () => {
-    const { names } = await start(3);
-    await cluster.until({ type: 'write', key: 'first', value: 1 });
-    const load = new Load(cluster, 6, 1);
-    while (load.acknowledged.length <= 20) await pause(20);
-    for (const victims of [...soakOnly(names.slice(0, 1), names.slice(1), names), names]) {
-      await pause(SOAK ? 400 : 100);
-      await killAndRestart(victims);
-      // The running nodes make progress before the next kill.
-      await cluster.until({ type: 'write', key: 'progress', value: victims.length });
-    }
-    await load.readBack();
-    expect(load.acknowledged.length).toBeGreaterThan(20);
-  },
-  TIMEOUT_MS,
-);
+it('after kill -9 of nodes during writes, every acknowledged write can be read', async () => {
+  const { names } = await start(3);
+  await cluster.until({ type: 'write', key: 'first', value: 1 });
+  const load = new Load(cluster, 6, 1);
+  while (load.acknowledged.length <= 20) await pause(20);
+  for (const victims of [...soakOnly(names.slice(0, 1), names.slice(1), names), names]) {
+    await pause(SOAK ? 400 : 100);
+    await killAndRestart(victims);
+    // The running nodes make progress before the next kill.
+    await cluster.until({ type: 'write', key: 'progress', value: victims.length });
+  }
+  await load.readBack();
+  expect(load.acknowledged.length).toBeGreaterThan(20);
+});
 
 it.runIf(SOAK)(
   'a cluster of one node has all acknowledged writes after kill -9, and its commit index continues',
@@ -172,123 +167,102 @@ it.runIf(SOAK)(
     await cluster.start('n1');
     expect((await cluster.until({ type: 'read', key: 0 })).value).toBe(4);
   },
-  TIMEOUT_MS,
 );
 
-it(
-  'the reply to init names the owner of a foreign directory, and a correct init succeeds afterwards',
-  async () => {
-    await start(1);
-    await cluster.until({ type: 'write', key: 1, value: 1 });
-    await cluster.kill('n1');
-    const node = startPipedNode(['--data-dir', cluster.directory('n1')]);
-    const answerTo = async (msgId: number, id: string, ids: readonly string[]) => {
-      node.send({ type: 'init', msg_id: msgId, node_id: id, node_ids: ids });
-      return (await node.reply(msgId)).body;
-    };
-    const text = expect.stringMatching(/the directory belongs to .*; give each node its own directory/);
-    expect(await answerTo(1, 'n2', ['n2'])).toEqual({ type: 'error', code: 12, text, in_reply_to: 1 });
-    expect(await answerTo(2, 'n1', ['n1', 'n2'])).toEqual({ type: 'error', code: 12, text, in_reply_to: 2 });
-    expect(await answerTo(3, 'n1', ['n1'])).toEqual({ type: 'init_ok', in_reply_to: 3, msg_id: 0 });
-    node.send({ type: 'read', msg_id: 4, key: 1 });
-    expect((await node.reply(4)).body.value).toBe(1);
-    // A second process cannot use the same directory.
-    const second = new NodeProcess(['--data-dir', cluster.directory('n1')]);
-    expect(await second.exit()).toBe(2);
-    expect(second.log).toMatch(/^actorum: --data-dir .* is in use by process \d+; give each node .*\n$/);
-    expect(await node.end()).toBe(0);
-    // A node does not write into a directory with foreign files.
-    writeFileSync(join(cluster.directory('n1'), 'letters.txt'), 'dear');
-    const third = startPipedNode(['--data-dir', cluster.directory('n1')]);
-    expect(await third.exit()).toBe(2);
-    expect(third.log).toMatch(/^actorum: --data-dir .* contains "letters.txt", .*\n$/);
-  },
-  TIMEOUT_MS,
-);
+it('the reply to init names the owner of a foreign directory, and a correct init succeeds afterwards', async () => {
+  await start(1);
+  await cluster.until({ type: 'write', key: 1, value: 1 });
+  await cluster.kill('n1');
+  const node = startPipedNode(['--data-dir', cluster.directory('n1')]);
+  const answerTo = async (msgId: number, id: string, ids: readonly string[]) => {
+    node.send({ type: 'init', msg_id: msgId, node_id: id, node_ids: ids });
+    return (await node.reply(msgId)).body;
+  };
+  const text = expect.stringMatching(/the directory belongs to .*; give each node its own directory/);
+  expect(await answerTo(1, 'n2', ['n2'])).toEqual({ type: 'error', code: 12, text, in_reply_to: 1 });
+  expect(await answerTo(2, 'n1', ['n1', 'n2'])).toEqual({ type: 'error', code: 12, text, in_reply_to: 2 });
+  expect(await answerTo(3, 'n1', ['n1'])).toEqual({ type: 'init_ok', in_reply_to: 3, msg_id: 0 });
+  node.send({ type: 'read', msg_id: 4, key: 1 });
+  expect((await node.reply(4)).body.value).toBe(1);
+  // A second process cannot use the same directory.
+  const second = new NodeProcess(['--data-dir', cluster.directory('n1')]);
+  expect(await second.exit()).toBe(2);
+  expect(second.log).toMatch(/^actorum: --data-dir .* is in use by process \d+; give each node .*\n$/);
+  expect(await node.end()).toBe(0);
+  // A node does not write into a directory with foreign files.
+  writeFileSync(join(cluster.directory('n1'), 'letters.txt'), 'dear');
+  const third = startPipedNode(['--data-dir', cluster.directory('n1')]);
+  expect(await third.exit()).toBe(2);
+  expect(third.log).toMatch(/^actorum: --data-dir .* contains "letters.txt", .*\n$/);
+});
 
-it(
-  'concurrent writes share a sync, however slow it is',
-  async () => {
-    cluster = new DurableCluster(['n1'], ['--sync-delay-ms', '300'], { needsProcesses: false });
-    await cluster.start('n1');
-    await cluster.until({ type: 'write', key: 'first', value: 0 });
-    const sinceMs = performance.now();
-    const sinceWallMs = Date.now();
-    const write = (key: number) => cluster.until({ type: 'write', key, value: key });
-    for (const reply of await Promise.all(Array.from({ length: 50 }, (_, key) => write(key)))) {
-      expect(reply?.type).toBe('write_ok');
-    }
-    expect(Date.now() - sinceWallMs).toBeGreaterThan(290);
-    // One sync per write would take 15 seconds in total.
-    expect(performance.now() - sinceMs).toBeLessThan(5000);
-  },
-  TIMEOUT_MS,
-);
+it('concurrent writes share a sync, however slow it is', async () => {
+  cluster = new DurableCluster(['n1'], ['--sync-delay-ms', '300'], { needsProcesses: false });
+  await cluster.start('n1');
+  await cluster.until({ type: 'write', key: 'first', value: 0 });
+  const sinceMs = performance.now();
+  const sinceWallMs = Date.now();
+  const write = (key: number) => cluster.until({ type: 'write', key, value: key });
+  for (const reply of await Promise.all(Array.from({ length: 50 }, (_, key) => write(key)))) {
+    expect(reply?.type).toBe('write_ok');
+  }
+  expect(Date.now() - sinceWallMs).toBeGreaterThan(290);
+  // One sync per write would take 15 seconds in total.
+  expect(performance.now() - sinceMs).toBeLessThan(5000);
+});
 
-it(
-  'a node with a full disk stops acknowledging, says why, and has lost nothing when there is space again',
-  async () => {
-    cluster = new DurableCluster(['n1'], []);
-    // No file may grow above 500 KB, which the node sees as a full disk.
-    await cluster.start('n1', ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"']);
-    const value = 'x'.repeat(4000);
-    // LMDB reports its own error when only part of a page was written.
-    const why = expect.stringMatching(/a commit to .* failed: (?:File too large|Input\/output error)/);
-    let acknowledged = 0;
-    let failed: Body | null = null;
-    while (failed === null && acknowledged < 1000) {
-      const reply = await cluster.ask('n1', { type: 'write', key: acknowledged, value });
-      // A write that misses its deadline on a busy machine is sent again.
-      if (reply?.type === 'write_ok') acknowledged += 1;
-      else if (!/within \d+ ms/.test(`${reply?.text}`)) failed = reply;
-    }
-    expect(failed).toMatchObject({ type: 'error', code: 13, text: why });
-    // The node accepts no writes and serves no reads, because their data may not be durable.
-    for (const request of [
-      { type: 'read', key: 0 },
-      { type: 'write', key: 0, value: 0 },
-    ]) {
-      const reply = await cluster.ask('n1', request);
-      expect(reply).toMatchObject({ type: 'error', code: 11, text: why });
-    }
-    await expect
-      .poll(() => cluster.log('n1'), { timeout: 60_000 })
-      .toMatch(/^actorum error: a commit to .* failed: .*$/m);
-    expect(await cluster.end('n1')).toBe(1);
-    await cluster.start('n1');
-    for (let key = 0; key < acknowledged; key += 1) {
-      expect((await cluster.until({ type: 'read', key })).value).toBe(value);
-    }
-    expect(acknowledged).toBeGreaterThan(10);
-  },
-  TIMEOUT_MS,
-);
+it('a node with a full disk stops acknowledging, says why, and has lost nothing when there is space again', async () => {
+  cluster = new DurableCluster(['n1'], []);
+  // No file may grow above 500 KB, which the node sees as a full disk.
+  await cluster.start('n1', ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"']);
+  const value = 'x'.repeat(4000);
+  // LMDB reports its own error when only part of a page was written.
+  const why = expect.stringMatching(/a commit to .* failed: (?:File too large|Input\/output error)/);
+  let acknowledged = 0;
+  let failed: Body | null = null;
+  while (failed === null && acknowledged < 1000) {
+    const reply = await cluster.ask('n1', { type: 'write', key: acknowledged, value });
+    // A write that misses its deadline on a busy machine is sent again.
+    if (reply?.type === 'write_ok') acknowledged += 1;
+    else if (!/within \d+ ms/.test(`${reply?.text}`)) failed = reply;
+  }
+  expect(failed).toMatchObject({ type: 'error', code: 13, text: why });
+  // The node accepts no writes and serves no reads, because their data may not be durable.
+  for (const request of [
+    { type: 'read', key: 0 },
+    { type: 'write', key: 0, value: 0 },
+  ]) {
+    const reply = await cluster.ask('n1', request);
+    expect(reply).toMatchObject({ type: 'error', code: 11, text: why });
+  }
+  await expect
+    .poll(() => cluster.log('n1'), { timeout: 60_000 })
+    .toMatch(/^actorum error: a commit to .* failed: .*$/m);
+  expect(await cluster.end('n1')).toBe(1);
+  await cluster.start('n1');
+  for (let key = 0; key < acknowledged; key += 1) {
+    expect((await cluster.until({ type: 'read', key })).value).toBe(value);
+  }
+  expect(acknowledged).toBeGreaterThan(10);
+});
 
-it.runIf(SOAK)(
-  'a cluster continues without a node whose disk is full',
-  async () => {
-    cluster = new DurableCluster(
-      ['n1', 'n2', 'n3'],
-      ['--election-timeout-ms', '200', '--heartbeat-ms', '40'],
-    );
-    const full = ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"'];
-    await Promise.all([cluster.start('n1', full), cluster.start('n2'), cluster.start('n3')]);
-    const value = 'x'.repeat(20_000);
-    const hasFailed = async () => (await cluster.ask('n1', { type: 'echo', echo: 1 }))?.type === 'error';
-    let key = 0;
-    while (!(await hasFailed())) {
-      expect(key).toBeLessThan(200);
-      await cluster.until({ type: 'write', key, value });
-      key += 1;
-    }
-    await cluster.until({ type: 'write', key: 'after', value: 1 });
-    for (let i = 0; i < key; i += 1)
-      expect((await cluster.until({ type: 'read', key: i })).value).toBe(value);
-    // With space again, the node rejoins the cluster and gets the entries that it missed.
-    expect(await cluster.end('n1')).toBe(1);
-    await cluster.start('n1');
-    await cluster.kill('n2');
-    expect((await cluster.until({ type: 'read', key: 'after' })).value).toBe(1);
-  },
-  TIMEOUT_MS,
-);
+it.runIf(SOAK)('a cluster continues without a node whose disk is full', async () => {
+  cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--election-timeout-ms', '200', '--heartbeat-ms', '40']);
+  const full = ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"'];
+  await Promise.all([cluster.start('n1', full), cluster.start('n2'), cluster.start('n3')]);
+  const value = 'x'.repeat(20_000);
+  const hasFailed = async () => (await cluster.ask('n1', { type: 'echo', echo: 1 }))?.type === 'error';
+  let key = 0;
+  while (!(await hasFailed())) {
+    expect(key).toBeLessThan(200);
+    await cluster.until({ type: 'write', key, value });
+    key += 1;
+  }
+  await cluster.until({ type: 'write', key: 'after', value: 1 });
+  for (let i = 0; i < key; i += 1) expect((await cluster.until({ type: 'read', key: i })).value).toBe(value);
+  // With space again, the node rejoins the cluster and gets the entries that it missed.
+  expect(await cluster.end('n1')).toBe(1);
+  await cluster.start('n1');
+  await cluster.kill('n2');
+  expect((await cluster.until({ type: 'read', key: 'after' })).value).toBe(1);
+});

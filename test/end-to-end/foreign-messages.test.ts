@@ -29,4 +29,4 @@ it('no message of a client, another cluster or a broken node stops a cluster or 
   expect((await cluster.until({ type: 'read', key: 'x' })).value).toBe('mine');
   expect(cluster.log('n1')).toMatch(/another cluster/);
   expect(cluster.log('n1')).toMatch(/its term is 9007199254740991/);
-}, 120_000);
+});

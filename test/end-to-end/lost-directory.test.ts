@@ -69,7 +69,7 @@ it('a follower that returns with an old copy of its directory is reported and re
   await cluster.kill(other);
   await cluster.until({ type: 'write', key: 'b', value: 3 });
   expect((await cluster.until({ type: 'read', key: 'a' })).value).toBe(2);
-}, 120_000);
+});
 
 it.runIf(SOAK)(
   'members and errors name a node that cannot get a majority for its recovery',
