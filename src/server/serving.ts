@@ -1,7 +1,7 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { filter, merge, take } from 'rxjs';
-import { afterThisTurn, pause, sleep } from '../host/clock.ts';
+import { afterThisTurn, sleepActive } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import type { ClusterFormat } from '../protocol/format.ts';
@@ -369,7 +369,7 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
     onMessages() {},
     onWarning: log.warn,
   });
-  await pause(LISTENING_MS);
+  await sleepActive(LISTENING_MS);
   // Members connect even when they have nothing to send, so waiting is enough to detect them.
   const isCalled = transport.peers().some(({ silentMs }) => silentMs !== null);
   await transport.close();
@@ -409,7 +409,7 @@ async function guardFounder(
   // If a single-node cluster has saved peer addresses, those peers probably belong to another cluster, and made the
   // check above halt this node in an earlier run. Give them time to connect again before serving clients.
   if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
-    await sleep(LISTENING_MS);
+    await sleepActive(LISTENING_MS);
 }
 
 /** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
