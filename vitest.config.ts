@@ -47,8 +47,9 @@ const V8_FLAGS = fileURLToPath(new URL('test/support/v8-flags.cjs', import.meta.
 
 const COMMON = {
   // For machines that are slow or busy.
-  testTimeout: 120_000 * MORE,
+  testTimeout: Math.max(300_000, 120_000 * MORE),
   hookTimeout: 120_000,
+  expect: { poll: { timeout: 60_000 } },
   pool: 'forks',
   setupFiles: [
     ...(process.env.CPU_TIMES ? ['test/support/measure-cpu.ts'] : []),

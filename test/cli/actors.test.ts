@@ -197,7 +197,7 @@ it.skipIf(!isInstalled('openssl'))('uses a token file and a private CA', async (
   for (const [name, text] of Object.entries(files)) writeFileSync(path(name as never), text, { mode: 0o600 });
   const tls = { cert: path('cert'), key: path('key'), ca: path('ca') };
   const options = { tls, tokenFile: path('reader'), http: '127.0.0.1:0', dataDir: join(directory, 'tls') };
-  const node = await startNode({ ...options, actors: { job } });
+  const node = await startNode({ ...options, actors: { job }, stepTimeoutMs: 30_000 });
   onTestFinished(node.stop);
   await node.create('job', 'a');
   const trusting = (...args: string[]) => run(node.url, ...args, '--tls-ca', tls.ca);

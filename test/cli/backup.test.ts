@@ -57,6 +57,7 @@ async function start(name = `n${nodes.length}`): Promise<EmbeddedNode> {
     dataDir: join(directory, name),
     http: '127.0.0.1:0',
     actors: { job, alarm, inbox },
+    stepTimeoutMs: 30_000,
   });
   nodes.push(node);
   return node;

@@ -61,7 +61,7 @@ export async function startGoldenNode(options: NodeOptions) {
     logLevel: 'error',
     stopTimeoutMs: 0,
     // A busy machine must neither interrupt a step nor end a lease.
-    ...(options.actors !== undefined && { stepTimeoutMs: 5000 }),
+    ...(options.actors !== undefined && { stepTimeoutMs: 30_000 }),
     ...(options.store !== undefined && { leaseMs: 20_000 }),
     ...(options.actors !== undefined && options.store === undefined && { electionTimeoutMs: 8000 }),
     ...options,

@@ -52,7 +52,7 @@ describe.skipIf(!hasPostgres)('a damaged step on PostgreSQL', () => {
     const text = () => Buffer.concat(chunks).toString();
     const sink = new WritableStream({ write: (chunk) => void chunks.push(chunk) });
     body?.pipeTo(sink).catch(() => {});
-    await expect.poll(text, { timeout: 10_000 }).toContain('intact');
+    await expect.poll(text).toContain('intact');
     await expect.poll(text).toMatch(/"actor":0,"status":503.*wrong checksum/);
   });
 });

@@ -55,7 +55,7 @@ it.each(['an empty directory', 'its directory'])(
     await cluster.ready('n3');
     await Promise.all(['n1', 'n2'].map((id) => cluster.stopAbruptly(id)));
     // From now on, a session needs no other node. If n3 leads, it has to step down first.
-    await expect.poll(() => readStatuses(cluster), { timeout: 60_000 }).toEqual([200]);
+    await expect.poll(() => readStatuses(cluster)).toEqual([200]);
   },
 );
 
@@ -70,12 +70,12 @@ it.each(['voter', 'learner'])('a removed %s refuses reads', async (role) => {
     await admin('remove', 'n3');
     await admin('add', 'n3', '--learner');
   }
-  await expect.poll(() => readStatuses(cluster), { timeout: 60_000 }).toEqual([200]);
+  await expect.poll(() => readStatuses(cluster)).toEqual([200]);
   await admin('remove', 'n3');
-  await expect.poll(() => readStatuses(cluster), { timeout: 60_000 }).toEqual([503]);
-  expect((await cluster.ask('n3', 'GET', '/kv', undefined, NEW_SESSION)).body.text).toContain(
-    'n3 is not a member',
-  );
+  await expect
+    .poll(async () => (await cluster.ask('n3', 'GET', '/kv', undefined, NEW_SESSION)).body.text)
+    .toContain('n3 is not a member');
+  await expect.poll(() => readStatuses(cluster)).toEqual([503]);
 });
 
 it.each([true, false])(

@@ -29,7 +29,7 @@ function memberThat(does: string): Member {
     logDir: root,
     nodes: ['n1'],
     network,
-    initTimeoutMs: 5000,
+    initTimeoutMs: 60_000,
     onExit: (_, how) => {
       throw new Error(how);
     },

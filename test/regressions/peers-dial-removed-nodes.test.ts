@@ -25,9 +25,7 @@ it('no member dials a removed node', async () => {
     )
     .toSatisfy(({ leader, voters, outgoing }) => leader === 'n1' && voters.length === 1 && !outgoing);
   await cluster.stopAbruptly('n2');
-  await expect
-    .poll(async () => (await get('/metrics')).text(), { timeout: 10_000 })
-    .not.toContain('peer="n2"');
+  await expect.poll(async () => (await get('/metrics')).text()).not.toContain('peer="n2"');
 
   let dials = 0;
   const server = createServer((socket) => void socket.destroy(void dials++));

@@ -23,6 +23,7 @@ it('refs and watches outlast any answer of a proxy', async () => {
     const restart = new AbortController();
     const client = connect(urls, {
       deadlineMs: 60_000,
+      timeoutMs: 30_000,
       async fetch(url, init) {
         if (refusals === null) return fetch(url, { ...init, signal: restart.signal });
         refusals += 1;

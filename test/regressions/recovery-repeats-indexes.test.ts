@@ -67,6 +67,8 @@ it('entries that the survivor may hold alone get new indexes, also on a node tha
   const cluster = await EmbeddedCluster.plan(IDS, [counter]);
   await start(cluster, IDS);
   const veteran = await cluster.ask('n3', 'PUT', '/kv/veteran', 1);
+  // A follower can pass on the leader's answer before it has applied the write itself.
+  await cluster.ready('n3');
   await succeed(adminCommand, 'compact', '--via', cluster.url('n3'));
   await cluster.ask('n3', 'PUT', '/kv/waiter', 0);
   await cluster.ask('n3', 'DELETE', '/kv/waiter');

@@ -6,7 +6,7 @@ import { inBatches } from '../../src/stores/postgres/reads.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 import { ownNodes } from '../server/own-nodes.ts';
 import { DatabaseProxy } from '../stores/postgres/proxy.ts';
-import { ACTORS, PATIENT, range, write } from '../stores/postgres/workers.ts';
+import { ACTORS, freezeClockDuringSteps, PATIENT, range, write } from '../stores/postgres/workers.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
 
 /**
@@ -42,6 +42,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const first = await sendAll('a');
     await sendAll('b');
     proxy.latencyMs = 20;
+    freezeClockDuringSteps();
 
     await expectFewTrips('repeated events', async () => expect(await sendAll('a')).toEqual(first));
     await expectFewTrips('discards', () => client.actors('register').discard({ all: true }));

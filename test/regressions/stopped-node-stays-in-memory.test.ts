@@ -16,7 +16,7 @@ const PROGRAM = `
   import { createMachine } from 'xstate';
   async function runNode() {
     const lamp = createMachine({ initial: 'off', states: { off: { on: { SWITCH: 'on' } }, on: { on: { SWITCH: 'off' } } } });
-    const options = JSON.parse(process.argv[1]);
+    const options = { ...JSON.parse(process.argv[1]), stepTimeoutMs: 30_000 };
     const node = await startNode({ ...options, actors: { lamp }, http: '127.0.0.1:0', logLevel: 'silent' });
     await node.send('lamp', 'a', { type: 'SWITCH' });
     await node.stop();
@@ -45,5 +45,5 @@ it('a stopped Raft node is freed', async () => {
 
 it.skipIf(!hasPostgres)('a stopped PostgreSQL worker is freed', async () => {
   const { store, storeSchema } = await newSchema();
-  expect(await runNodes({ store, storeSchema })).toBe('freed');
+  expect(await runNodes({ store, storeSchema, leaseMs: 20_000 })).toBe('freed');
 });

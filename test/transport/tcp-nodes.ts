@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import type { TcpOptions } from '../../src/transport/tcp.ts';
+import { freePorts } from '../support/served-cluster.ts';
 import { type TestNode, tcpNode } from './nodes.ts';
 
 const nodes: TestNode[] = [];
@@ -42,10 +43,7 @@ export async function openBehind(
   carry: (socket: Socket, target: Socket) => void,
   options: Partial<TcpOptions> = {},
 ): Promise<TestNode> {
-  const reserved = createServer().listen(0, '127.0.0.1');
-  await once(reserved, 'listening');
-  const { port } = reserved.address() as AddressInfo;
-  await once(reserved.close(), 'close');
+  const [port = 0] = await freePorts(1);
   const address = await serve((socket) => carry(socket, keep(connect(port, '127.0.0.1'))));
   return open(id, { ...options, listen: `127.0.0.1:${port}`, address });
 }

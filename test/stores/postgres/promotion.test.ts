@@ -33,7 +33,8 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
   await expect.poll(synchronous, PATIENT).toHaveLength(1);
   // A lease must wait for the standby even if the user's commits need not.
   await primary.sql('alter user app set synchronous_commit = off');
-  const old = await worker({ store: primary.url, leaseMs: 2000 });
+  // The lease must outlast a stall of the machine, but the test has to wait for its end.
+  const old = await worker({ store: primary.url, leaseMs: 6000 });
   const askAll = () =>
     Promise.all(
       READS.map(async ([path, init]) => {

@@ -61,7 +61,13 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       const proxy = await DatabaseProxy.start(1);
       const { warnings, log } = recordWarnings();
       const store = proxy.url.replace('app@', 'app:s3cret@').replace(/postgres$/, database);
-      const options = checkOptions({ store, storeSchema, http: '127.0.0.1:0', actors: { register } });
+      const options = checkOptions({
+        store,
+        storeSchema,
+        leaseMs: 20_000,
+        http: '127.0.0.1:0',
+        actors: { register },
+      });
       const types = new ActorTypes([{ name: 'register', machine: register }]);
       const serving = (await serve(options, codeOf(types), log)) as Serving;
       onTestFinished(() => serving.close().then(() => proxy.end()));

@@ -30,6 +30,7 @@ import {
   ACTORS,
   captured,
   connected,
+  freezeClockDuringSteps,
   PATIENT,
   range,
   warmWorker,
@@ -181,18 +182,8 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const body = JSON.stringify(write(1));
     const calls = range(42).map((id) => ({ method: 'POST', path: `/actors/register/${id}`, body }));
     const commit = vi.spyOn(PostgresStore.prototype, 'commit');
-    const { work: realWork } = Owner.prototype;
-    // A slow batch ends early, too. So the clock stands still during a batch.
-    const work = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner, limit) {
-      const nowMs = performance.now();
-      const clock = vi.spyOn(performance, 'now').mockReturnValue(nowMs);
-      realWork.call(this, limit);
-      clock.mockRestore();
-    });
-    onTestFinished(() => {
-      commit.mockRestore();
-      work.mockRestore();
-    });
+    onTestFinished(() => commit.mockRestore());
+    const work = freezeClockDuringSteps();
     await vi.waitFor(async () => {
       commit.mockClear();
       const answers: { status: number }[] = (await ask('POST', '/batch', calls)).body;
@@ -565,7 +556,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     onTestFinished(() => locker.end());
     await locker.query(`begin; lock table ${storeSchema}.actor_rows`);
     await expect(sql("select $schema.load_actors('{a}')")).rejects.toThrow('lock timeout');
-  }, 20_000);
+  });
 
   it('is fenced: a commit that arrives after its lease overwrites nothing', async () => {
     const { server, store, storeSchema } = await newSchema();

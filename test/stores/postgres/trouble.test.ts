@@ -190,7 +190,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     const held = await pool.connect();
     const ready = async () => (await fetch(`${node.url}/ready`)).text();
     await expect
-      .poll(ready, { ...PATIENT, timeout: 20_000 })
+      .poll(ready, PATIENT)
       .toContain('no free connection')
       .finally(() => held.release());
     await node.stop();
@@ -240,8 +240,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
     const server = await PostgresServer.start();
     const log = captured();
-    // The promoted standby waits for the end of this lease.
-    const first = await worker({ store: server.url, leaseMs: 2000 });
+    const first = await worker({ store: server.url });
     const kept = await first.send('register', 'a', write('kept'));
     const standby = await server.copy();
     onTestFinished(() => {
@@ -250,6 +249,8 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await standby.promote();
     const lost = await first.send('register', 'a', write('lost'));
     await first.stop();
+    // Otherwise the promoted standby would wait for the end of the first worker's lease.
+    await standby.sql('select actorum.end_leases(array(select session from actorum.sessions))');
     const next = await worker({ store: standby.url, logLevel: 'warn' });
     expect(log.join()).toContain('has a new timeline');
     const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });

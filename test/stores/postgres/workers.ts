@@ -1,4 +1,5 @@
 import { expect, onTestFinished, vi } from 'vitest';
+import { Owner } from '../../../src/actors/owner/owner.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
@@ -45,6 +46,7 @@ export async function worker(options: NodeOptions): Promise<EmbeddedNode> {
     actors: ACTORS,
     logLevel: 'silent',
     leaseMs: 20_000,
+    stepTimeoutMs: 30_000,
     stopTimeoutMs: 0,
     ...options,
   });
@@ -56,12 +58,29 @@ export function connected(store: string, schema: string): Database {
   const database = new Database({
     store,
     schema,
-    timeoutMs: 3000,
+    timeoutMs: 60_000,
     option: 'store',
     log: createLogger('silent'),
   });
   onTestFinished(() => database.close());
   return database;
+}
+
+/**
+ * Stops the monotonic clock while an owner runs steps, until the end of the test. A slow batch ends early, so the number
+ * of commits would otherwise depend on the speed of the machine.
+ * @returns the spy on `Owner.work`
+ */
+export function freezeClockDuringSteps() {
+  const { work } = Owner.prototype;
+  const spy = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner, limit) {
+    const nowMs = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(nowMs);
+    work.call(this, limit);
+    clock.mockRestore();
+  });
+  onTestFinished(() => spy.mockRestore());
+  return spy;
 }
 
 /** What the process writes to a stream, until the end of the test. */

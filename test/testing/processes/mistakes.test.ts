@@ -52,7 +52,7 @@ describe.concurrent('a node that does not start', () => {
     expect(ofSilent).toContain('does it flush stdout after each line?');
     expect(ofBlind).toContain('sent a reply without "in_reply_to"');
     expect(ofBlind).not.toContain('flush');
-  }, 60_000);
+  });
 });
 
 test('a command line that is nearly right is answered with the right one', async () => {

@@ -1,3 +1,4 @@
+import { execSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +16,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 function start(body: string) {
   const lines: string[] = [];
   const exits: string[] = [];
-  const script = `process.stdout.write('ready\\n'); process.stdin.on('data', (line) => { ${body} });`;
+  const script = `process.chdir(${JSON.stringify(root)}); process.stdout.write('ready\\n'); process.stdin.on('data', (line) => { ${body} });`;
   const program = { name: 'test', file: process.execPath, args: ['-e', script] };
   const node = new NodeProcess('n1', program, join(root, 'n1.log'), {
     onLine: (line) => lines.push(line),
@@ -25,27 +26,21 @@ function start(body: string) {
   return { node, lines, exits };
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (let tries = 0; tries < 500 && !holds(); tries += 1) await sleep(10);
-  expect(holds()).toBe(true);
-}
+const until = (holds: () => boolean) => expect.poll(holds).toBe(true);
 
-/** Keeps this process from noticing anything for a while. */
-function lookAway(ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-}
-
-/** Lets a line reach the process, and this process notice nothing of what it does then. */
-async function tell(node: NodeProcess): Promise<void> {
+/** Sends a line, and blocks the event loop until a shell condition holds. So this process notices nothing meanwhile. */
+async function tell(node: NodeProcess, condition: string): Promise<void> {
   node.send('go');
   await new Promise((resolve) => setImmediate(resolve));
-  lookAway(400);
+  execSync(`until ${condition}; do sleep 0.05; done`, { cwd: root, timeout: 60_000 });
 }
 
 test('what a node wrote before it was killed is read to the end, but for half a line; nobody calls it a crash', async () => {
-  const { node, lines, exits } = start("process.stdout.write('x\\n'.repeat(300) + 'half')");
+  const { node, lines, exits } = start(
+    "process.stdout.write('x\\n'.repeat(300) + 'half', () => fs.writeFileSync('written', ''))",
+  );
   await until(() => lines.includes('ready'));
-  await tell(node);
+  await tell(node, 'test -e written');
   expect(lines).toEqual(['ready']);
   await node.crash();
   expect(lines).toEqual(['ready', ...Array.from({ length: 300 }, () => 'x')]);
@@ -54,9 +49,10 @@ test('what a node wrote before it was killed is read to the end, but for half a 
 });
 
 test('a node that ended by itself just before it was killed has crashed', async () => {
-  const { node, lines, exits } = start('process.exit(3)');
+  const { node, lines, exits } = start("fs.writeFileSync('pid', String(process.pid)); process.exit(3)");
   await until(() => lines.includes('ready'));
-  await tell(node);
+  // The process stays a zombie, because only the event loop reaps it.
+  await tell(node, 'test -s pid && ps -o stat= -p $(cat pid) | grep -q Z');
   await node.crash();
   expect(exits).toEqual(['exited with status 3']);
 });

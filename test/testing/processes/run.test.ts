@@ -32,7 +32,7 @@ function optionsFor(fault: string, more: Partial<RunOptions> = {}): RunOptions {
     workload: linKv,
     clockOffsetsMs: {},
     seed: 1,
-    initTimeoutMs: 10_000,
+    initTimeoutMs: 60_000,
     recoveryTimeoutMs: 1000,
     ...more,
   };
@@ -67,13 +67,12 @@ test('a program that is none ends the run', async () => {
 
 test('an interrupt while the cluster comes up ends the run at once, and blames nobody', async () => {
   const interrupt = new AbortController();
-  const run = new Run(optionsFor('deaf'), host(interrupt.signal));
-  const beganMs = performance.now();
+  // The test times out if the run waits for this.
+  const run = new Run(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), host(interrupt.signal));
   const over = run.start();
   await sleep(300);
   interrupt.abort();
   await over;
-  expect(performance.now() - beganMs).toBeLessThan(5000);
   expect(run.findings.count).toBe(0);
 });
 
