@@ -120,7 +120,7 @@ class SharedStream {
 
   #renewSoon(): void {
     const latestMs = this.#renewal?.latestMs ?? nowMs() + LONGEST_MS;
-    if (latestMs - nowMs() < QUIET_MS) return;
+    if (this.#renewal !== null && latestMs - nowMs() < QUIET_MS) return;
     this.#renewal?.cancel();
     const cancel = after(QUIET_MS, () => {
       this.#close();
