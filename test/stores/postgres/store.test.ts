@@ -12,6 +12,7 @@ import type { Reply } from '../../../src/actors/owner/idempotency.ts';
 import { Owner } from '../../../src/actors/owner/owner.ts';
 import { buildDeployError } from '../../../src/actors/owner/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { connect } from '../../../src/client/index.ts';
 import { FORMAT } from '../../../src/protocol/format.ts';
 import { backupStore } from '../../../src/stores/postgres/backup.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
@@ -582,17 +583,23 @@ describe.skipIf(!hasPostgres)('a worker', () => {
 
 describe.skipIf(!hasPostgres)('several workers', () => {
   it('start together on an empty database, and each serves and streams every actor', async () => {
-    const { client, urls, ask } = await workers(3);
+    const { client, urls } = await workers(3);
     const ids = range(12).map(String);
-    const streams = ids.map((id) =>
-      firstValueFrom(client.actor('register', id, { since: 0 }).pipe(take(4), toArray())),
-    );
-    for (const [value, url] of urls.entries())
-      for (const id of ids)
-        await fetch(`${url}/actors/register/${id}`, { method: 'POST', body: JSON.stringify(write(value)) });
-    for (const id of ids) await ask('DELETE', `/actors/register/${id}`);
-    for (const steps of await Promise.all(streams))
-      expect(steps.map(({ context }) => context?.value)).toEqual([0, 1, 2, undefined]);
+    const streams = ids.map((id) => {
+      const seen: unknown[] = [];
+      client.actor('register', id, { since: 0 }).subscribe({
+        next: ({ context }) => seen.push(context?.value),
+        error: (error) => seen.push(error),
+      });
+      return seen;
+    });
+    for (const [value, url] of urls.entries()) {
+      const direct = connect(url, { deadlineMs: 100_000, timeoutMs: 20_000 });
+      onTestFinished(() => direct.close());
+      for (const id of ids) await direct.actor('register', id).send(write(value));
+    }
+    for (const id of ids) await client.actor('register', id).delete();
+    await expect.poll(() => streams).toEqual(ids.map(() => [0, 1, 2, undefined]));
   });
 
   it('move only the invocations of the partitions that change owners, and fire the timers of all', async () => {
