@@ -18,7 +18,10 @@ export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 export const actors = (count: number) => counted(count, 'actor');
 const span = (lengthMs: number) => (lengthMs < 1000 ? 'less than a second' : ms(lengthMs, { long: true }));
 const age = (since: number | null) => (since === null ? '-' : span(wallMs() - since));
-const statusText = (status: string, isRetrying = false) => (isRetrying ? `${status} (retrying)` : status);
+/** The API reports a suspended actor with XState's status `error`. */
+export const statusName = (status: string) => (status === 'error' ? 'suspended' : status);
+const statusText = (status: string, isRetrying = false) =>
+  `${statusName(status)}${isRetrying ? ' (retrying)' : ''}`;
 const stateOf = (value: unknown) => stateText(value as never) || '-';
 
 /** Clients choose ids and events, and must not control the terminal of an operator. */
@@ -97,7 +100,7 @@ export function stepRow({
     error === undefined ? '' : `(${shortened(error, 200)})`,
     followsGap ? '(earlier steps are no longer kept)' : '',
   ];
-  const state = stateOf(value) + (status === 'active' ? '' : ` (${status})`);
+  const state = stateOf(value) + (status === 'active' ? '' : ` (${statusName(status)})`);
   return [String(index), utcText(time), cause, state, notes.filter(Boolean).join(' ')];
 }
 
@@ -124,7 +127,7 @@ function remedyText({ status, error }: ActorSnapshot): string {
 
 export function headline(title: string, { value, status }: ActorSnapshot): string {
   const where = stateText(value as never);
-  const how = status === 'error' ? 'suspended' : status;
+  const how = statusName(status);
   return `${title} is ${where === '' ? how : status === 'active' ? where : `${how} in ${where}`}`;
 }
 
@@ -146,7 +149,7 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ['invocations', invocations.flatMap((one) => invocationLines(one, isHalted))],
     ['timers', timers.map(timerText)],
     ['dead letters', undeliveredLines(snapshot)],
-    ['takes', status === 'active' ? [takes.join(', ') || 'no events'] : []],
+    ['accepts', status === 'active' ? [takes.join(', ') || 'no events'] : []],
     ['version', version === null ? [] : [version]],
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
     ['output', output === undefined ? [] : [shortened(JSON.stringify(output), 2000)]],

@@ -42,6 +42,12 @@ const warn = warnAs('actors');
 const CHANGES = { ...REPAIRS, delete: { done: 'deleted', help: 'delete an actor and its history' } };
 type Change = keyof typeof CHANGES;
 
+/** Also accepts `error`, which is what the API and `--json` call a suspended actor. */
+function parseStatus(text: string): string {
+  if (text === 'suspended' || text === 'error') return 'error';
+  return choice(STATUSES.map(texts.statusName))(text);
+}
+
 const BASE = command(
   'actors',
   'Lists, inspects, repairs and deletes the actors of a running cluster. See docs/runbook.md for common tasks.',
@@ -68,7 +74,8 @@ const BASE = command(
   .optionsGroup('Filters:');
 
 for (const [name, { takes, help }] of Object.entries(FILTERS)) {
-  if (takes === 'status') BASE.option(`${flagOf(name)} <status>`, help, choice(STATUSES));
+  if (takes === 'status')
+    BASE.option(`${flagOf(name)} <status>`, 'active, paused, suspended or done', parseStatus);
   else BASE.option(takes === 'flag' ? flagOf(name) : `${flagOf(name)} <${takes}>`, help);
 }
 
@@ -104,7 +111,7 @@ Examples:
   npx actorum actors list order --state charging --older-than 10m --via http://127.0.0.1:7070
   npx actorum actors list order --where customer=c-7 --via http://127.0.0.1:7070
   npx actorum actors show order o-17 --via http://127.0.0.1:7070
-  npx actorum actors retry order --status error --via http://127.0.0.1:7070
+  npx actorum actors retry order --status suspended --via http://127.0.0.1:7070
   npx actorum actors check-upgrade order.ts --via http://127.0.0.1:7070
 
 Exit status: 0 success, 1 failure (including a refused change or an incompatible actor), 2 invalid usage.`,
@@ -252,7 +259,7 @@ async function typesOf({ address, given }: Session): Promise<readonly string[]> 
     throw new NotDone(
       `${address.url}: ${(isFields(body) && body.text) || 'no node responds at that address'}`,
     );
-  // Its cluster may still have actors, so "0 actors" or "all fit" could be false.
+  // Its cluster may still have actors, so "0 actors" or "all compatible" could be false.
   if (body.types.length === 0)
     throw new NotDone(`${address.url} runs no machines; ask a node that was started with --actors FILE`);
   return body.types as string[];
@@ -395,7 +402,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
   if (!all && SELECTORS.every((one) => given[one] === undefined))
     throw new UsageError(
       `this would ${name} every ${type}`,
-      'add an id, a filter such as --status error, or --all',
+      'add an id, a filter such as --status suspended, or --all',
     );
   const state = name === 'replace' ? stateOf(given) : null;
   const actors = cluster.actors(type, { ...filter, limit });
@@ -464,5 +471,5 @@ async function checkUpgrade(session: Session, ...files: string[]): Promise<boole
     stepTimeoutMs,
   });
   await session.print(report, () => upgradeText(files.join(', '), report));
-  return report.fits;
+  return report.isCompatible;
 }

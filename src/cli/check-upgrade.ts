@@ -31,12 +31,12 @@ type Group = {
 };
 
 export type UpgradeReport = {
-  readonly fits: boolean;
+  readonly isCompatible: boolean;
   readonly checked: number;
-  readonly unfit: number;
+  readonly incompatible: number;
   /** The largest group first. */
   readonly groups: readonly Group[];
-  /** The timers and invocations that the code would stop. Their actors go on, so they do not affect `fits`. */
+  /** The timers and invocations that the code would stop. They do not make their actors incompatible. */
   readonly dropped: readonly Group[];
   /** The waiting and delayed events that the code does not know. `count` counts events, and `ids` are receivers. */
   readonly unknownEvents: readonly Group[];
@@ -95,21 +95,30 @@ export async function checkActors(
     sandbox.close();
     progress.end();
   }
-  const [groups, dropped, unknownEvents] = [check.unfit.all, check.dropped.all, check.unknown.all];
-  const unfit = sumOf(groups) + sumOf(missingTypes);
+  const [groups, dropped, unknownEvents] = [check.incompatible.all, check.dropped.all, check.unknown.all];
+  const incompatible = sumOf(groups) + sumOf(missingTypes);
   const checked = check.checked + sumOf(missingTypes);
-  const fits = unfit === 0 && !check.wouldKeepEvents;
-  return { fits, checked, unfit, groups, dropped, unknownEvents, missingTypes, isCutOff: check.isCutOff };
+  const isCompatible = incompatible === 0 && !check.wouldAddDeadLetters;
+  return {
+    isCompatible,
+    checked,
+    incompatible,
+    groups,
+    dropped,
+    unknownEvents,
+    missingTypes,
+    isCutOff: check.isCutOff,
+  };
 }
 
 const sumOf = (all: readonly { readonly count: number }[]) => all.reduce((sum, { count }) => sum + count, 0);
 
 class Check {
-  readonly unfit: Groups;
+  readonly incompatible: Groups;
   readonly dropped: Groups;
   readonly unknown: Groups;
   checked = 0;
-  wouldKeepEvents = false;
+  wouldAddDeadLetters = false;
   readonly #types: ActorTypes;
   readonly #sandbox: Sandbox;
   readonly #context = createIdleContext(wallMs());
@@ -120,7 +129,7 @@ class Check {
   constructor(types: ActorTypes, sandbox: Sandbox, ids: number) {
     this.#types = types;
     this.#sandbox = sandbox;
-    this.unfit = new Groups(ids);
+    this.incompatible = new Groups(ids);
     this.dropped = new Groups(ids);
     this.unknown = new Groups(ids);
   }
@@ -159,7 +168,7 @@ class Check {
     this.checked += problems.length;
     for (const [index, { fault, dropped = [], unknown = [] }] of problems.entries()) {
       const actor = page[index] as ListedRow;
-      if (fault !== undefined) this.unfit.add(type, actor, fault);
+      if (fault !== undefined) this.incompatible.add(type, actor, fault);
       for (const one of dropped) this.dropped.add(type, actor, `its ${one} would be dropped`);
       for (const one of unknown)
         this.unknown.add(type, actor, `the code does not know the delayed event ${one}`);
@@ -173,13 +182,13 @@ class Check {
       explainUnknown(this.#types, message, receiver && decodeRow(receiver), this.#context);
     const reason = this.#sandbox.as({ actor: message.to, id: 0 }, explain);
     if (reason === undefined) return;
-    // An event that is undelivered already is no effect of this deploy, so it must not hold the deploy up.
-    this.wouldKeepEvents ||= !message.isUndelivered;
+    // This deploy did not cause an existing dead letter, so that must not block it.
+    this.wouldAddDeadLetters ||= !message.isUndelivered;
     const [type, id] = splitName(message.to);
     this.unknown.add(
       type,
       { id, version: null },
-      message.isUndelivered ? `${reason} (undelivered already)` : reason,
+      message.isUndelivered ? `${reason} (already a dead letter)` : reason,
     );
   }
 }
@@ -219,29 +228,27 @@ class Groups {
 /** @param code what the text calls the modules */
 export function upgradeText(
   code: string,
-  { checked, unfit, groups, dropped, unknownEvents, missingTypes, isCutOff }: UpgradeReport,
+  { checked, incompatible, groups, dropped, unknownEvents, missingTypes, isCutOff }: UpgradeReport,
 ): string {
   const lines = [...groups, ...dropped].flatMap(({ type, version, reason, count, ids }) => [
     `${type}${version === null ? '' : `, version ${version}`}, ${actors(count)}: ${reason}`,
     `  ${ids.join(', ')}${count > ids.length ? ` and ${formatNumber(count - ids.length)} more` : ''}`,
   ]);
   for (const { type, reason, count, ids } of unknownEvents)
-    lines.push(`${type}, ${counted(count, 'waiting event')}: ${reason}`, `  ${ids.join(', ')}`);
+    lines.push(`${type}, ${counted(count, 'pending event')}: ${reason}`, `  ${ids.join(', ')}`);
   for (const { type, count } of missingTypes)
-    lines.push(`${type}, ${actors(count)}: the cluster runs this type, and ${code} lacks it`);
+    lines.push(`${type}, ${actors(count)}: the cluster runs this type, but ${code} does not export it`);
   if (isCutOff)
     lines.push(`The check stopped early because ${MAX_OVERDUE} actors exceeded the step timeout.`);
   const verdict =
-    unfit === 0
-      ? `${code} fits all stored actors: ${formatNumber(checked)} checked.`
-      : `${formatNumber(unfit)} of ${actors(checked)} would not fit ${code}.`;
+    incompatible === 0
+      ? `${code} is compatible with all stored actors: ${formatNumber(checked)} checked.`
+      : `${formatNumber(incompatible)} of ${actors(checked)} would be incompatible with ${code}.`;
   const loss =
     dropped.length === 0
       ? ''
-      : ` It would drop ${counted(sumOf(dropped), 'running timer or call', 'running timers or calls')}.`;
+      : ` It would drop ${counted(sumOf(dropped), 'timer or invocation', 'timers or invocations')}.`;
   const kept =
-    unknownEvents.length === 0
-      ? ''
-      : ` It would leave ${counted(sumOf(unknownEvents), 'event')} undelivered.`;
+    unknownEvents.length === 0 ? '' : ` It would leave ${counted(sumOf(unknownEvents), 'dead letter')}.`;
   return [...lines, `${verdict}${loss}${kept} Nothing was changed.`].join('\n');
 }

@@ -121,7 +121,7 @@ Try:
   npx actorum play                        break a Raft cluster by hand, in your browser
   npx actorum lab skew-loss               see a fast clock lose a write, and version vectors keep it
   npx actorum new app                     create a small web application
-  npx actorum dev order.ts                run the machines of a module, and see them in the console
+  npx actorum dev order.ts                run a module's machines, and see them in the console
 
 Run "actorum <command> --help" for details on a command.`,
     )

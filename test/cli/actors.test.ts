@@ -79,8 +79,12 @@ it('explains failures, reports refusals, and prints JSON', async () => {
   await actors('send', 'job', 'c', 'FAIL');
   await expect.poll(() => client.actors('job', { status: 'error' }), { timeout: 60_000 }).toHaveLength(1);
   expect((await actors('show', 'job', 'c')).out).toMatch(
-    /^job c is suspended in failing\n {2}error +job c fails on .*actors\.test\.ts.*timers .*overdue.*timer +failing \(error\)/s,
+    /^job c is suspended in failing\n {2}error +job c fails on .*actors\.test\.ts.*timers .*overdue.*timer +failing \(suspended\)/s,
   );
+  for (const status of ['suspended', 'error'])
+    expect((await actors('list', 'job', '--status', status)).out).toMatch(
+      /^ID .*\nc +failing +suspended .*\n$/,
+    );
   expect((await actors('show', 'job', 'c')).out).not.toContain('node_modules');
   expect((await actors('list', 'job', '--state', 'opne')).err).toBe(
     'no job matches: none is stored in the state "opne", only in closed, failing, open\n',
@@ -128,7 +132,7 @@ it('explains failures, reports refusals, and prints JSON', async () => {
   });
 });
 
-it('check-upgrade groups the actors that would not fit, and neither changes nor invokes anything', async () => {
+it('check-upgrade groups the incompatible actors, and neither changes nor invokes anything', async () => {
   const { urls, client, directory, ask } = await ownNodes({ job, old: job, unused: job });
   const create = (id: string, input: object) => client.actor('job', id).create({ input });
   await Promise.all(Array.from({ length: 120 }, (_, size) => create(`j${size}`, { size })));
@@ -165,7 +169,7 @@ it('check-upgrade groups the actors that would not fit, and neither changes nor 
     1,
     {
       checked: 123,
-      unfit: 103,
+      incompatible: 103,
       missingTypes: [
         { type: 'old', count: 1 },
         { type: 'unused', count: 0 },

@@ -92,9 +92,9 @@ it.runIf(SOAK)(
 
     await next(
       'count',
-      /^TYPE +STATE.*\norder +paid +active +1 +3 .*\norder +charging +error +1 +2 .*\n.*\n6 actors\n$/,
+      /^TYPE +STATE.*\norder +paid +active +1 +3 .*\norder +charging +suspended +1 +2 .*\n.*\n6 actors\n$/,
     );
-    await next('--status error', /^ID .*\no-18 +charging +error .*\no-19 .*\n$/);
+    await next('--status suspended', /^ID .*\no-18 +charging +suspended .*\no-19 .*\n$/);
     await next('--older-than', /^ID .*\no-17 .*\no-18 .*\no-19 .*\n$/);
     await next(
       'show',
@@ -110,7 +110,7 @@ it.runIf(SOAK)(
     await next('replace', 'order o-17 is paid');
     await next('delete', 'deleted order o-2');
     await next('draft/', /```text\n(order, version.*?)```/s.exec(PAGE)?.[1] as string, 1);
-    await next('next/', 'fits all stored actors: 5 checked');
+    await next('next/', 'is compatible with all stored actors: 5 checked');
     await restart(await code('next'));
     await next('/ready', '{');
     await client.actor('order', 'o-3').send({ type: 'SHIP' });

@@ -115,7 +115,7 @@ it('idle actors start the work that their migration adds, and "actors migrate" s
   await expect.poll(() => keys.size, PATIENT).toBe(61);
 });
 
-it('check-upgrade finds the waiting events that earlier code does not know', async () => {
+it('check-upgrade finds the pending events that earlier code does not know', async () => {
   const toAccount = (type: string) => sendTo(({ system }) => system.get('account/a'), { type });
   const clerk = createMachine({ id: 'clerk', on: { AUDIT: {} } });
   const { client, urls, directory, ask } = await ownNodes({
@@ -158,11 +158,11 @@ it('check-upgrade finds the waiting events that earlier code does not know', asy
   );
   expect([status, ...stdout.split('\n')]).toEqual([
     1,
-    'account, 2 waiting events: the machine account does not know CREDIT',
+    'account, 2 pending events: the machine account does not know CREDIT',
     '  a',
-    'account, 1 waiting event: the machine clerk does not know AUDIT',
+    'account, 1 pending event: the machine clerk does not know AUDIT',
     '  a',
-    'next.mjs fits all stored actors: 2 checked. It would leave 3 events undelivered. Nothing was changed.',
+    'next.mjs is compatible with all stored actors: 2 checked. It would leave 3 dead letters. Nothing was changed.',
     '',
   ]);
 });
