@@ -147,8 +147,8 @@ describe('the rules of a chart', () => {
     });
     expect(faults(machine)).toEqual(
       expect.arrayContaining([
-        'Honest XState: config.states.b.entry is an inline function: name it in setup',
-        'Honest XState: config.states.b.on.e.guard is an inline function: name it in setup',
+        'Standard XState: config.states.b.entry is an inline function: name it in setup',
+        'Standard XState: config.states.b.on.e.guard is an inline function: name it in setup',
       ]),
     );
   });
@@ -201,7 +201,7 @@ describe('the rules of a chart', () => {
       'more than one region of a has eventless transitions',
     ],
   ] as const)('finds %s', (_, machine: AnyStateMachine, text) => {
-    expect(faults(machine)).toContainEqual(expect.stringContaining(`Honest XState: `));
+    expect(faults(machine)).toContainEqual(expect.stringContaining(`Standard XState: `));
     expect(faults(machine)).toContainEqual(expect.stringContaining(text));
   });
 

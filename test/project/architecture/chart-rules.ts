@@ -1,11 +1,11 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 
-/** Checks the rules "Honest XState" and "Two kinds of action" for a chart. */
+/** Checks the rules "Standard XState" and "Two kinds of action" for a chart. */
 
 /** A violation in a chart. `name` is the state, action or guard to search for in its file. */
 export type ChartFault = { readonly rule: string; readonly name: string; readonly text: string };
 
-const HONEST = 'Honest XState';
+const STANDARD = 'Standard XState';
 const TWO_KINDS = 'Two kinds of action';
 
 /** Features that do not work with restored snapshots, generated paths or drawings. */
@@ -27,7 +27,7 @@ function configFaults(machine: AnyStateMachine): ChartFault[] {
   const { context: _, schemas: __, ...config } = machine.config as Fields;
   const faults = jsonFaults(config, machine.id, 'config');
   const hasId = typeof machine.config.id === 'string' && machine.config.id !== '';
-  if (!hasId) faults.push({ rule: HONEST, name: 'createMachine', text: 'a chart has an id' });
+  if (!hasId) faults.push({ rule: STANDARD, name: 'createMachine', text: 'a chart has an id' });
   return faults;
 }
 
@@ -36,14 +36,14 @@ function jsonFaults(value: unknown, name: string, path: string): ChartFault[] {
   const isPlain = Array.isArray(value) || Object.getPrototypeOf(value ?? 0) === Object.prototype;
   if (typeof value !== 'object' || !isPlain) {
     const text = `${path} is ${typeof value === 'function' ? 'an inline function' : 'not JSON'}: name it in setup`;
-    return [{ rule: HONEST, name, text }];
+    return [{ rule: STANDARD, name, text }];
   }
   return Object.entries(value).flatMap(([key, part]) => {
     const below = jsonFaults(part, Array.isArray(value) ? name : key, `${path}.${key}`);
     const isState = path.endsWith('.states');
     if (isState || !FORBIDDEN_KEYS.includes(key)) return below;
     const text = `${path} uses ${key}: use effects for timers and other work, which answer with events`;
-    return [...below, { rule: HONEST, name: key, text }];
+    return [...below, { rule: STANDARD, name: key, text }];
   });
 }
 
@@ -70,12 +70,12 @@ function nameFaults(machine: AnyStateMachine): ChartFault[] {
     const idle = inSetup.filter((name) => !used[kind].has(name));
     return [
       ...missing.map((name) => ({
-        rule: HONEST,
+        rule: STANDARD,
         name,
         text: `"${name}" is missing in the ${kind} of setup`,
       })),
       ...idle.map((name) => ({
-        rule: HONEST,
+        rule: STANDARD,
         name,
         text: `"${name}" in the ${kind} of setup is never used`,
       })),
@@ -99,22 +99,23 @@ function stateFaults(machine: AnyStateMachine, node: AnyStateNode): ChartFault[]
   const fault = (rule: string, text: string, name = node.key) => faults.push({ rule, name, text });
   const path = node.path.join('.') || machine.id;
 
-  if (node.parent !== undefined && !node.description) fault(HONEST, `the state ${path} has no description`);
-  if (node.type === 'history') fault(HONEST, `${path} is a history state: a restored snapshot loses it`);
-  if (regionsWithAlways(node) > 1) fault(HONEST, `more than one region of ${path} has eventless transitions`);
+  if (node.parent !== undefined && !node.description) fault(STANDARD, `the state ${path} has no description`);
+  if (node.type === 'history') fault(STANDARD, `${path} is a history state: a restored snapshot loses it`);
+  if (regionsWithAlways(node) > 1)
+    fault(STANDARD, `more than one region of ${path} has eventless transitions`);
   for (const [event, candidates] of candidatesOf(node)) {
     const wildcard = event === '*' || event.endsWith('.*');
     // Versions of XState disagree on whether a wildcard handles an event whose own guards all fail.
     const mayFail = [...candidatesOf(node)].find(([, list]) => list.at(-1)?.guard !== undefined)?.[0];
     if (wildcard && mayFail !== undefined) {
       fault(
-        HONEST,
+        STANDARD,
         `${path} has a wildcard, so its handler of ${mayFail} needs a last transition without a guard`,
       );
     }
     if (candidates.slice(0, -1).some(({ guard }) => guard === undefined)) {
       fault(
-        HONEST,
+        STANDARD,
         `in ${path}, the transitions on ${event || 'always'} after one without a guard are never taken`,
       );
     }
