@@ -1,10 +1,10 @@
-/** A rule of the protocol is broken. The node must stop before it gives a wrong answer. */
+/** Thrown when a protocol invariant is violated. The node must stop before it returns a wrong result. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
 }
 
 /**
- * Checks a rule, also in production.
+ * Asserts an invariant, even in production.
  *
  * @param explain returns the values for the error message; called only if the rule is broken
  * @throws InvariantViolation when `holds` is false

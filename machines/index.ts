@@ -39,18 +39,18 @@ export const catalogue = [
       'Raft paper 5.4: safety, by restricting who can be elected and which entries a majority commits',
       'Raft paper 8: the no-op with which a leader begins its term',
       'Ongaro, thesis (2014) 3.10: leadership transfer',
-      'Thesis 4.1 and 4.3: changes of members, one at a time, by joint consensus',
-      'Thesis 4.2.1: new servers learn before they vote',
+      'Thesis 4.1 and 4.3: membership changes, one at a time, by joint consensus',
+      'Thesis 4.2.1: new servers catch up before they vote',
       'Thesis 4.2.2: a leader that is removed steps down',
       'Thesis 4.2.3: servers that disrupt a live leader',
-      'Ongaro 2015, bug in single-server membership changes (raft-dev): no change before an entry of the own term is committed',
-      'Thesis 6.2: a leader without answers from a majority steps down (CheckQuorum)',
+      'Ongaro 2015, bug in single-server membership changes (raft-dev): a leader must first commit an entry in its own term',
+      'Thesis 6.2: a leader that does not hear from a majority steps down (CheckQuorum)',
       'Thesis 6.4: reads that bypass the log (ReadIndex)',
       'Thesis 9.6: PreVote',
     ],
     overview: {
       states: {
-        follower: 'copies the log of the leader',
+        follower: "replicates the leader's log",
         'follower.waiting': 'knows no leader',
         'follower.following': 'trusts its leader',
         candidate: 'wants to lead',
@@ -89,7 +89,7 @@ export const catalogue = [
     name: 'request',
     machine: requestMachine,
     title: 'Client request',
-    purpose: 'What a client hears: the outcome, a definite error, or an indefinite one.',
+    purpose: 'How a request ends: with its outcome, a definite error, or an indefinite one.',
     sources: [
       'Raft paper (Ongaro and Ousterhout 2014, extended version) 8: clients find the leader through any server',
       'Ongaro, thesis (2014) 6.3: a request that is in the log twice is applied once',
@@ -114,7 +114,7 @@ export const catalogue = [
   {
     name: 'maelstrom-io',
     machine: maelstromIoMachine,
-    title: 'The wire',
+    title: 'Maelstrom I/O',
     purpose: "A node's side of Maelstrom's protocol: init, requests and replies, shutdown.",
     sources: ["Maelstrom's protocol: messages, init, echo, and the workload lin-kv with its error codes"],
     overview: {
@@ -157,7 +157,7 @@ export const catalogue = [
     name: 'lww-register',
     machine: lwwRegisterMachine,
     title: 'Last-writer-wins register',
-    purpose: 'One key of the conflict store in mode lww: it keeps the entry with the highest timestamp.',
+    purpose: 'One key of the conflict store in lww mode: it keeps the entry with the highest timestamp.',
     sources: [
       'Johnson and Thomas 1975, The Maintenance of Duplicate Databases (RFC 677): the last writer wins, and deletions are kept',
       'Shapiro, Preguiça, Baquero, Zawirski 2011, A Comprehensive Study of Convergent and Commutative Replicated Data Types: LWW-Register',
@@ -166,8 +166,8 @@ export const catalogue = [
   {
     name: 'siblings-register',
     machine: siblingsRegisterMachine,
-    title: 'Register of siblings',
-    purpose: 'One key of the conflict store in mode vv: it keeps all concurrent versions.',
+    title: 'Siblings register',
+    purpose: 'One key of the conflict store in vv mode: it keeps all concurrent versions.',
     sources: [
       'Parker et al. 1983, Detection of Mutual Inconsistency in Distributed Systems: version vectors',
       'DeCandia et al. 2007, Dynamo: siblings, and contexts that are handed back',
@@ -198,10 +198,10 @@ export const catalogue = [
     machine: gossipMachine,
     title: 'Gossip',
     purpose:
-      'Replication between two nodes of the conflict store: it sends changes at once, and compares contents regularly.',
+      'Replication between two nodes of the conflict store: it sends changes immediately, and periodically compares contents.',
     sources: [
       'Demers et al. 1987, Epidemic Algorithms for Replicated Database Maintenance: direct mail, and anti-entropy',
-      'Merkle 1987, A Digital Signature Based on a Conventional Encryption Function: trees of hashes',
+      'Merkle 1987, A Digital Signature Based on a Conventional Encryption Function: hash trees',
     ],
   },
   {
@@ -218,7 +218,7 @@ export const catalogue = [
     name: 'durable-actor',
     machine: durableActorMachine,
     title: 'Durable actor',
-    purpose: "One actor of a user's machine: which causes run its code, and what a failed step leads to.",
+    purpose: "One actor of a user's machine: when its code runs, and what happens if a step fails.",
     sources: [
       'Budhiraja et al. 1993, The Primary-Backup Approach: one server executes, the others copy its results',
     ],
@@ -236,7 +236,7 @@ export const catalogue = [
     name: 'ownership',
     machine: ownershipMachine,
     title: 'Ownership',
-    purpose: 'One worker on PostgreSQL: its lease, and the partitions of actors that it takes and gives up.',
+    purpose: 'One worker on PostgreSQL: its lease, and the partitions that it claims and releases.',
     sources: [
       'Gray and Cheriton 1989, Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency',
       'Burrows 2006, The Chubby Lock Service 2.4: the store checks the generation of a lock with each request',
@@ -246,7 +246,7 @@ export const catalogue = [
     name: 'unique-ids',
     machine: uniqueIdsMachine,
     title: 'Unique ids',
-    purpose: 'Ids that no other node issues, without a message or a write.',
+    purpose: 'Globally unique ids, generated without messages or disk writes.',
     sources: ["Maelstrom's workload unique-ids"],
   },
   {
@@ -300,7 +300,7 @@ export const catalogue = [
     name: 'read-committed',
     machine: readCommittedMachine,
     title: 'Read-committed transactions',
-    purpose: 'One replica that commits transactions alone, also in a partition.',
+    purpose: 'One replica that commits transactions locally, even during a partition.',
     sources: [
       "Maelstrom's workload txn-rw-register, with --availability total",
       'Bailis et al. 2014, Highly Available Transactions: Virtues and Limitations: buffered writes with one timestamp',
@@ -319,10 +319,17 @@ export type * from './conflict-store/items.ts';
 export * from './conflict-store/operations.ts';
 export type * from './durable/changes.ts';
 export type * from './durable/durable-actor.machine.ts';
-export type { CommitOperation } from './durable/encoding.ts';
-export type { ExecutorContext, ExecutorEffect, ExecutorEvent } from './durable/executor.machine.ts';
+export type { CommitOperation, EncodedListing, EncodedRow } from './durable/encoding.ts';
+export type {
+  Ending as ExecutorEnding,
+  ExecutorContext,
+  ExecutorEffect,
+  ExecutorEvent,
+  Task as ExecutorTask,
+} from './durable/executor.machine.ts';
 export type * from './durable/ownership.machine.ts';
-export type { ActorRequest, ActorStatus, RequestType } from './durable/requests.ts';
+export type { ActorRequest, ActorStatus, RequestPayload, RequestType } from './durable/requests.ts';
+export { REQUEST_TABLE } from './durable/requests.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
@@ -335,9 +342,27 @@ export type * from './handlers/transaction.machine.ts';
 export type * from './handlers/unique-ids.machine.ts';
 export * from './json.ts';
 export type { LeaseContext, LeaseEffect, LeaseEvent } from './keys/lease.machine.ts';
-export type { RefusalReason, Transaction } from './keys/transactions.ts';
-export type { Encoding } from './keys/values.ts';
-export type { ClientAnswer, ClientRequest, MaelstromEffect, MaelstromEvent } from './maelstrom/events.ts';
+export type {
+  Bounds,
+  Comparison,
+  ComparisonOperator,
+  DeleteStep,
+  KeyCounter,
+  PutStep,
+  ReadStep,
+  RefusalReason,
+  Step as TransactionStep,
+  Transaction,
+} from './keys/transactions.ts';
+export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './keys/values.ts';
+export type {
+  ClientAnswer,
+  ClientRequest,
+  MaelstromEffect,
+  MaelstromEvent,
+  NodeMessage,
+  ReplyTo,
+} from './maelstrom/events.ts';
 export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';
 export * from './operations.ts';
 export * from './raft/context.ts';
@@ -365,6 +390,7 @@ export {
   broadcastMachine,
   counterMachine,
   durableActorMachine,
+  executorMachine,
   gossipMachine,
   gSetMachine,
   kafkaLogMachine,

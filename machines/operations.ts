@@ -7,7 +7,7 @@ import type { Membership } from './raft/types.ts';
 
 export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 
-/** Reads a key. Here and below, keys and values are any JSON. */
+/** Reads a key. Keys and values may be any JSON. */
 export type ReadOperation = { readonly type: 'read'; readonly key: Json };
 
 /** Identifies a request that a client may retry. The request is applied once, and each retry gets the same outcome. */
@@ -43,7 +43,10 @@ export function decodeIdempotencyKey({ series, number, floor }: EncodedIdempoten
   return { clientId: series, number, ackedBelow: floor };
 }
 
-/** Optional properties of changes. */
+/**
+ * Optional properties of changes.
+ * @inline
+ */
 type Change = {
   /** Only if the key was last written at this index of the log; 0: only if it does not exist. */
   readonly ifIndex?: number;
@@ -57,10 +60,10 @@ export type WriteOperation = Change & {
   readonly value: Json;
   /** For a value that was written as bytes: how the string `value` holds them. */
   readonly encoding?: Encoding | null;
-  /** The id of a lease whose end deletes the key. */
+  /** The id of the lease to attach the key to. */
   readonly lease?: string | null;
 };
-/** Deletes a key. Succeeds, too, if there is none. */
+/** Deletes a key. Succeeds even if it does not exist. */
 export type DeleteOperation = Change & { readonly type: 'delete'; readonly key: Json };
 /** Compare-and-set: changes the value from `from` to `to`, or fails. */
 export type CasOperation = {
@@ -82,7 +85,7 @@ export type LeaseOperation = Pick<Change, 'once'> & { readonly type: 'lease'; re
     /** The leader of `term` has seen a whole TTL pass since the renewal at the index `renewed`. */
     | { readonly action: 'expire'; readonly renewed: number; readonly term: number }
   );
-/** Asks the leader how long a lease still lasts. */
+/** Asks the leader for a lease's remaining TTL. */
 export type ReadLeaseOperation = { readonly type: 'read_lease'; readonly id: string };
 /** Drops the history of keys before a revision, or all of it. */
 export type CompactOperation = { readonly type: 'compact'; readonly revision: number | 'all' };
@@ -98,12 +101,13 @@ export type KeyOperation =
 /** An event, as JSON. */
 export type JsonEvent = { readonly type: string; readonly [name: string]: Json };
 
-/** A durable actor: its type, which is the name of its machine, and its id. */
+/**
+ * A durable actor: its type, which is the name of its machine, and its id.
+ * @inline
+ */
 type OfActor = { readonly actor: string; readonly id: string };
 
-/**
- * A request that changes a durable actor. It enters no log: the owner of the actor carries it out, and commits the result.
- */
+/** A request that changes a durable actor. It is not logged: the actor's owner executes it and commits the result. */
 export type ActorOperation = Change &
   OfActor & {
     /** The span of the request, as in W3C Trace Context. */
@@ -348,14 +352,14 @@ export type Outcome =
       readonly view: JsonText;
       /** The emitted events, as a JSON list. */
       readonly emitted: JsonText;
-      /** The request is a repetition whose first view is no longer known. `view` is the present one. */
+      /** The request is a retry whose original view is no longer stored, so `view` is the current one. */
       readonly isPresent?: true;
     }
   | {
       readonly type: 'look_ok';
       /** The JSON of an `ActorView`; null for an actor that does not exist. */
       readonly view: JsonText | null;
-      /** The types of events that it takes now. */
+      /** The event types that it currently accepts. */
       readonly takes: readonly string[];
       /** A JSON object that explains the state: since when it lasts, timers, invocations and the error. */
       readonly details?: JsonText;
@@ -383,15 +387,15 @@ export type Outcome =
       readonly text: string;
       /** For the errors that etcd's clients tell apart. */
       readonly reason?: RefusalReason;
-      /** The actor gets requests faster than it takes them. */
+      /** The actor is receiving requests faster than it can handle them. */
       readonly isBusy?: true;
-      /** The state of an actor that did not take an event, and what it takes. */
+      /** The state of an actor that refused an event, and the event types that it accepts. */
       readonly refusal?: { readonly value: Json; readonly takes: readonly string[] };
     };
 
 /**
- * What the leader answers to a read of a large value. The node then asks for the value when it has room for so many bytes.
- * Otherwise heartbeats and small answers would wait behind the values of many reads.
+ * The leader's response to a read of a large value. The node fetches the value once it has room for this many bytes, so
+ * that heartbeats and small responses do not queue behind large values.
  */
 export type LargeValue = { readonly type: 'read_large'; readonly bytes: number };
 

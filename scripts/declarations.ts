@@ -205,6 +205,7 @@ function docstringOf(node: Node): string {
   const before = node.getSourceFile().getFullText().slice(0, node.getStart());
   const found = /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\s*\|?\s*$/.exec(before);
   return (found?.[1] ?? '')
+    .replace(/@(inline|useDeclaredType)\b/, '')
     .replace(/\n\s*\*\s*\n[\s\S]*/, '')
     .replace(/\n\s*\*/g, ' ')
     .replace(/\s+/g, ' ')

@@ -1,5 +1,5 @@
 /** Turns the output of `actorum COMMAND --help` into one page per command. */
-import { writePage } from './pages.mjs';
+import { linkGuides, writePage } from './pages.mjs';
 
 /** A term and its description, which may continue on further indented lines. */
 const ENTRY = /^ {2}(\S.*?) {2,}(\S.*(?:\n {4,}.*)*)/gm;
@@ -8,15 +8,14 @@ const ENTRY = /^ {2}(\S.*?) {2,}(\S.*(?:\n {4,}.*)*)/gm;
 const CODE_OR_SYMBOL = /"((?:npx )?actorum\s[^"]*)"|((?<![\w-])--[a-z][\w-]*|\w+:\/\/[^\s;,)]+)|[<|*_{[]/g;
 
 function renderText(text) {
-  return (
+  return linkGuides(
     text
       .replace(CODE_OR_SYMBOL, (symbol, command, word) =>
         (command ?? word) ? `\`${command ?? word}\`` : `\\${symbol}`,
       )
       // A line that explains one value, such as "vv: …" or ":leader, …", stays on its own line.
       .replace(/\n +(?=(?:[\w-]+, )*[\w-]*:)/g, '<br>')
-      .replace(/\s+/g, ' ')
-      .replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${path.replace('README', 'index')})`)
+      .replace(/\s+/g, ' '),
   );
 }
 

@@ -32,6 +32,11 @@ export function toSitePath(file) {
   return `source/${file.replaceAll('.', '-')}.md`;
 }
 
+/** Turns the paths of guides in help texts and docstrings into links. */
+export function linkGuides(text) {
+  return text.replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${toSitePath(path)})`);
+}
+
 /** Shows a source file that a guide links to, or the names in a folder. */
 function renderSource(file) {
   const path = join(ROOT, file);

@@ -7,9 +7,9 @@
  * fails unnoticed.
  */
 export type Interval = {
-  /** Milliseconds. True time is at least this, */
+  /** The lower bound on true time, in milliseconds. */
   readonly earliest: number;
-  /** and at most this. */
+  /** The upper bound on true time, in milliseconds. */
   readonly latest: number;
 };
 

@@ -52,7 +52,7 @@ export function increment(vector: VersionVector, actor: string): VersionVector {
   return join(vector, [[actor, countOf(vector, actor) + 1]]);
 }
 
-/** For each actor the higher count. Commutative, associative and idempotent. */
+/** Takes the higher count for each actor. Commutative, associative and idempotent. */
 export function join(a: VersionVector, b: VersionVector): VersionVector {
   return vectorOf([...a, ...b]);
 }
@@ -63,7 +63,7 @@ export function covers(a: VersionVector, b: VersionVector): boolean {
   return b.every(([actor, count]) => count <= (counts.get(actor) ?? 0));
 }
 
-/** Returns `before` if `b` contains all events of `a`, and others. */
+/** Compares two vectors causally. Returns `before` if `b` contains all events of `a` and at least one more. */
 export function compare(a: VersionVector, b: VersionVector): Order {
   const [contains, isContained] = [covers(a, b), covers(b, a)];
   if (contains) return isContained ? 'equal' : 'after';

@@ -2,7 +2,7 @@ import type { Json } from '../json.ts';
 
 /** The operations of the conflict store, and their outcomes. Lists of pairs stand for maps, so everything is JSON. */
 
-/** What plain requests use: the last writer wins, or version vectors. */
+/** The conflict resolution modes: last-writer-wins and version vectors. */
 export const MODES = ['lww', 'vv'] as const;
 export type Mode = (typeof MODES)[number];
 

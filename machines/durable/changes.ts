@@ -52,7 +52,7 @@ export type StoredStep = {
   readonly emitted: JsonText;
 };
 
-/** An event in the outbox: one top-level actor has sent it, and another one has not taken it yet. */
+/** An event in the outbox: sent by one top-level actor, and not yet handled by another. */
 export type OutboxMessage = {
   /** No other message of the store ever has this id. */
   readonly id: string;
@@ -69,7 +69,7 @@ export type OutboxMessage = {
   readonly isExternal?: true;
   /** The plain idempotency key of an external event. */
   readonly idempotencyKey?: string;
-  /** It is a dead letter: the receiver's code did not know the event. Later messages pass it. */
+  /** Marks a dead letter, which the receiver's code could not handle. Later messages overtake it. */
   readonly isUndelivered?: true;
   /** The receiver's state has refused this dead letter, so only a `retry` delivers it again. */
   readonly isRefused?: true;

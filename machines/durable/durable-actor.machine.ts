@@ -145,7 +145,7 @@ export const durableActorMachine = setup({
   } as const satisfies Record<Exclude<RequestType, 'import'>, unknown>,
   states: {
     absent: {
-      description: 'The store has no such actor. A first step that does not succeed creates nothing.',
+      description: 'The actor does not exist. If its first step fails, nothing is created.',
       on: {
         create: { target: 'stepping', actions: 'beginFirstStep' },
         send: { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
@@ -156,7 +156,7 @@ export const durableActorMachine = setup({
       },
     },
     active: {
-      description: 'Takes events. Its timers and invocations run.',
+      description: 'Accepts events, and runs its timers and invocations.',
       on: {
         send: { target: 'stepping', actions: 'beginStep' },
         message: { target: 'stepping', actions: 'beginStep' },
@@ -172,7 +172,7 @@ export const durableActorMachine = setup({
       },
     },
     paused: {
-      description: 'An operator has stopped it. It refuses events, and its work waits.',
+      description: 'Paused by an operator. It refuses events, and its timers and invocations are on hold.',
       on: {
         pause: { actions: 'pause' },
         resume: { target: 'stepping', actions: 'beginPausedStep' },
@@ -197,14 +197,14 @@ export const durableActorMachine = setup({
             guard: 'hasNoClient',
             target: 'suspended',
             actions: ['suspend', 'holdMessage', 'endStep'],
-            description: 'The timer, the invocation or the message stays, so a retry meets it again.',
+            description: 'The timer, invocation or message is kept, so that a retry processes it again.',
           },
           { target: 'unchanged', actions: ['refuseRequest', 'holdMessage'] },
         ],
         'step.unreadable': {
           target: 'unchanged',
           actions: ['refuseRequest', 'holdMessage'],
-          description: 'The actor works again under code that fits.',
+          description: 'The actor resumes once compatible code is deployed.',
         },
       },
     },
@@ -220,7 +220,8 @@ export const durableActorMachine = setup({
       ],
     },
     suspended: {
-      description: 'A step has failed. The actor keeps its state before that step, and its work waits.',
+      description:
+        'A step has failed. The actor keeps its previous state, and its timers and invocations are on hold.',
       on: {
         retry: { target: 'stepping', actions: 'beginRetry' },
         resume: { target: 'stepping', actions: 'beginRetry' },
@@ -231,7 +232,7 @@ export const durableActorMachine = setup({
     },
     done: {
       description:
-        'The machine has reached its final state. As in XState, it ignores events of other actors.',
+        'The machine has reached its final state. As in XState, it ignores events from other actors.',
       on: {
         replace: { target: 'stepping', actions: 'beginDoneStep' },
         message: { target: 'stepping', actions: 'beginDoneStep' },

@@ -113,7 +113,7 @@ export const executorMachine = setup({
   },
 }).createMachine({
   id: 'executor',
-  description: "The process that runs the user's code, as its node supervises it.",
+  description: "The process that runs the user's code, supervised by its node.",
   context: ({ input }) => ({
     maxSilentTicks: input.maxSilentTicks,
     ticks: 0,
@@ -124,7 +124,8 @@ export const executorMachine = setup({
   initial: 'starting',
   states: {
     starting: {
-      description: "A new process loads the user's modules. Steps wait, and the node serves all else.",
+      description:
+        "A new process is loading the user's modules. Steps are queued, and the node keeps serving other requests.",
       entry: ['spawn', 'wait'],
       on: {
         loaded: { target: 'running', actions: 'noteLoad' },
@@ -137,13 +138,13 @@ export const executorMachine = setup({
       },
     },
     backingOff: {
-      description: 'The modules have failed to load. The node tries again, each time after a longer wait.',
+      description: 'The modules failed to load. The node retries with backoff.',
       entry: 'backOff',
       on: { tick: { target: 'starting', actions: 'clearTicks' }, stop: 'stopped' },
     },
     running: {
       description:
-        'Runs steps and invocations. Its watchdog thread answers pings, and ends the process if one actor holds it.',
+        'Runs steps and invocations. A watchdog thread responds to pings, and kills the process if an actor blocks it.',
       entry: ['wait', 'resume'],
       on: {
         heartbeat: { actions: 'clearTicks' },
@@ -155,15 +156,15 @@ export const executorMachine = setup({
     },
     retiring: {
       description:
-        'Another node may run these actors now. A new process ends all that ignores its abort signal.',
+        'Another node may now own these actors. Restarting the process stops any work that ignores its abort signal.',
       entry: ['clearTicks', 'wait', 'finish'],
       on: { tick: AWAIT_EXIT, ended: { target: 'starting', actions: 'clearTicks' }, stop: 'stopping' },
     },
     stopping: {
-      description: 'The node stops. The process gets a second to exit.',
+      description: 'The node is shutting down. The process has one second to exit.',
       entry: ['clearTicks', 'wait', 'finish'],
       on: { tick: AWAIT_EXIT, ended: 'stopped' },
     },
-    stopped: { description: 'There is no process, and none starts.', type: 'final' },
+    stopped: { description: 'The process has exited and will not be restarted.', type: 'final' },
   },
 });

@@ -30,7 +30,7 @@ export type OwnershipContext = {
   readonly held: readonly Claim[];
   /** Those that it is giving up. */
   readonly surplus: readonly Claim[];
-  /** A tick has come while a statement was under way. */
+  /** A tick arrived while a statement was in progress. */
   readonly isDue: boolean;
   readonly isStopping: boolean;
 };
@@ -141,7 +141,7 @@ export const ownershipMachine = setup({
       on: { joined: 'member', 'join.failed': 'outside' },
     },
     outside: {
-      description: 'Has no session, and runs no actor.',
+      description: 'Has no session, and runs no actors.',
       entry: 'wait',
       always: { guard: 'isStopping', target: 'stopped' },
       on: { tick: 'joining' },
@@ -152,7 +152,7 @@ export const ownershipMachine = setup({
       on: { lost: { target: 'outside', actions: ['abandon', 'forgetAll'] } },
       states: {
         renewing: {
-          description: 'Extends its lease, and compares its partitions with its share.',
+          description: 'Renews its lease, and checks whether it owns its fair share of partitions.',
           entry: ['clearTick', 'renew'],
           on: {
             renewed: [
@@ -172,12 +172,12 @@ export const ownershipMachine = setup({
           ],
         },
         acquiring: {
-          description: 'Takes free partitions, each with a new epoch.',
+          description: 'Claims unowned partitions, each with a new epoch.',
           on: { acquired: { target: 'serving', actions: ['adopt', 'hold'] } },
         },
         draining: {
           description:
-            'Waits for the commits of the partitions that it gives up, so no request is left in doubt.',
+            'Waits for pending commits on the partitions it is releasing, so that no request is left in doubt.',
           entry: 'drain',
           on: {
             drained: [
@@ -187,17 +187,17 @@ export const ownershipMachine = setup({
           },
         },
         releasing: {
-          description: 'Frees the drained partitions for other workers.',
+          description: 'Releases the drained partitions to other workers.',
           entry: 'release',
           on: { released: { target: 'serving', actions: 'clearSurplus' } },
         },
         leaving: {
-          description: 'Ends its session, which frees all its partitions.',
+          description: 'Ends its session, which releases all its partitions.',
           entry: 'endSession',
           on: { released: { target: '#ownership.stopped', actions: ['abandon', 'forgetAll'] } },
         },
       },
     },
-    stopped: { description: 'Owns nothing, and never joins again.', type: 'final' },
+    stopped: { description: 'Owns no partitions, and never rejoins.', type: 'final' },
   },
 });

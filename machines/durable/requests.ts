@@ -1,6 +1,7 @@
 /** The requests that change an actor. Their types, validation, routes, OpenAPI and commands derive from these tables. */
 
 export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'] as const;
+/** @useDeclaredType */
 export type ActorStatus = (typeof STATUSES)[number];
 
 type Definition = {
@@ -43,7 +44,8 @@ export const REPAIRS = {
   },
 } as const satisfies Record<string, Definition & { readonly done: string; readonly help: string }>;
 
-const TABLE = {
+/** The requests that change an actor, each with its payload field. */
+export const REQUEST_TABLE = {
   send: { payload: { field: 'event', isRequired: true }, canGrow: true },
   create: { payload: { field: 'input', isRequired: false }, canGrow: true },
   import: { payload: { field: 'state', isRequired: true }, canGrow: true },
@@ -52,11 +54,13 @@ const TABLE = {
 } as const;
 
 export type Repair = keyof typeof REPAIRS;
-export type RequestType = keyof typeof TABLE;
+/** @useDeclaredType */
+export type RequestType = keyof typeof REQUEST_TABLE;
 export const REPAIR_NAMES = Object.keys(REPAIRS) as readonly Repair[];
-export const REQUESTS: Record<RequestType, Definition> = TABLE;
+export const REQUESTS: Record<RequestType, Definition> = REQUEST_TABLE;
 
-type Payload<Entry, Value> = Entry extends {
+/** The payload field that an entry of `REQUEST_TABLE` declares. */
+export type RequestPayload<Entry, Value> = Entry extends {
   payload: { field: infer Field extends string; isRequired: infer IsRequired };
 }
   ? IsRequired extends true
@@ -66,7 +70,7 @@ type Payload<Entry, Value> = Entry extends {
 
 /** A request with its payload: the key of a timer, or a value that `src/actors/model/values.ts` has encoded. */
 export type ActorRequest<Value = string> = {
-  [Type in RequestType]: { readonly type: Type } & Payload<(typeof TABLE)[Type], Value>;
+  [Type in RequestType]: { readonly type: Type } & RequestPayload<(typeof REQUEST_TABLE)[Type], Value>;
 }[RequestType];
 
 export function isRequestType(type: unknown): type is RequestType {

@@ -24,7 +24,7 @@ export type GossipContext = {
   readonly round: number;
   /** The latest question of this round. Questions have even numbers. */
   readonly step: number;
-  /** Something did not fit into a message of this round. */
+  /** A message in this round was truncated. */
   readonly cut: boolean;
   /** This round has repaired a difference. */
   readonly repaired: boolean;
@@ -61,7 +61,7 @@ export type GossipEvent =
       readonly answer: Findings;
       /** The number of items in the answer. */
       readonly received: number;
-      /** Something did not fit into the answer. */
+      /** The response was truncated. */
       readonly cut: boolean;
     };
 
@@ -169,8 +169,7 @@ export const gossipMachine = setup({
   },
 }).createMachine({
   id: 'gossip',
-  description:
-    'Keeps another node up to date: sends changes at once, and compares all items from time to time.',
+  description: 'Keeps a peer up to date: sends changes immediately, and periodically compares all items.',
   context: createContext,
   initial: 'waiting',
   on: {
@@ -179,7 +178,7 @@ export const gossipMachine = setup({
     'reply.timeout': {},
     'round.requested': {},
     'items.changed': {
-      description: 'The other node may not have started yet. A comparison will find what it lacks.',
+      description: 'The peer may not have started yet. A later comparison will find what it is missing.',
     },
     'step.asked': {},
     'step.answered': {},
@@ -187,19 +186,19 @@ export const gossipMachine = setup({
   },
   states: {
     waiting: {
-      description: 'The other node may not have started yet, and a message to it would be an error.',
+      description: 'The peer may not have started yet, so sending it a message would be an error.',
       entry: 'setStartTimer',
       exit: 'clearStartTimer',
       on: { 'start.timeout': { target: 'handshaking' } },
     },
     handshaking: {
-      description: 'Sends a hello to the other node from time to time, until it answers.',
+      description: 'Periodically sends a hello to the peer until it responds.',
       entry: ['sendHello', 'setTickTimer'],
       exit: 'clearTickTimer',
       on: { 'tick.timeout': { target: 'handshaking', reenter: true, actions: 'drawWait' } },
     },
     acquainted: {
-      description: 'The other node runs: sends changes to it, and answers its questions.',
+      description: 'The peer is running. This node sends it changes and responds to its requests.',
       initial: 'idle',
       on: {
         'items.changed': { actions: 'push' },
@@ -207,7 +206,7 @@ export const gossipMachine = setup({
       },
       states: {
         idle: {
-          description: 'Waits for the next round of either node.',
+          description: 'Waits for either node to start the next round.',
           entry: ['drawWait', 'setTickTimer'],
           exit: 'clearTickTimer',
           on: {
@@ -215,7 +214,7 @@ export const gossipMachine = setup({
             'round.requested': { target: 'comparing', actions: 'beginRound' },
             'step.asked': {
               actions: ['drawWait', 'answer', 'setTickTimer'],
-              description: 'The other node has started a round, so this one can wait longer with its own.',
+              description: 'The peer has started a round, so this node postpones its own.',
             },
           },
         },
@@ -240,7 +239,7 @@ export const gossipMachine = setup({
           },
         },
         repairing: {
-          description: 'Knows all differences of this round. The two nodes exchange the items.',
+          description: 'All differences in this round are known, and the two nodes exchange those items.',
           entry: 'setReplyTimer',
           exit: 'clearReplyTimer',
           on: {

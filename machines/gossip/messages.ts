@@ -68,7 +68,7 @@ export type Findings = {
   readonly items: readonly Item[];
   /** The ids of items that the sender lacks, or has with other content. */
   readonly wants: readonly string[];
-  /** Something did not fit into the message. The next round finds it again. */
+  /** The message was truncated. The next round finds the remaining differences. */
   readonly cut: boolean;
 };
 

@@ -83,7 +83,8 @@ export const tombstoneMachine = setup({
   },
   states: {
     held: {
-      description: 'Too young, or ahead of the clock of this node. Records the statements of other nodes.',
+      description:
+        "The tombstone is too recent, or ahead of this node's clock. Confirmations from other nodes are recorded.",
       on: { ripened: { target: 'ripe' } },
     },
     ripe: {

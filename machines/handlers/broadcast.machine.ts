@@ -75,13 +75,13 @@ export const broadcastMachine = setup({
   },
 }).createMachine({
   id: 'broadcast',
-  description: 'Passes new messages along a tree: the first one at once, and later ones in batches.',
+  description: 'Forwards new messages along a tree: the first one immediately, and later ones in batches.',
   context: ({ input }) => ({ ...input, batch: [] }),
   initial: 'idle',
   on: { 'message.arrived': { guard: 'mustPassOn', actions: 'addToBatch' } },
   states: {
     idle: {
-      description: 'Has sent nothing lately, so the next message leaves at once.',
+      description: 'Has sent nothing recently, so the next message is sent immediately.',
       always: { guard: 'hasBatch', target: 'batching', actions: SEND },
     },
     batching: {

@@ -87,7 +87,7 @@ export const counterMachine = setup({
   initial: 'counting',
   states: {
     counting: {
-      description: 'Answers at once, also in a partition. The value is the sum over all writers.',
+      description: 'Responds immediately, even during a partition. The value is the sum over all writers.',
       on: {
         add: [
           { guard: 'overflows', actions: 'refuse' },

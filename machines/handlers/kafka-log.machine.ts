@@ -60,7 +60,7 @@ export const kafkaLogMachine = setup({
   },
   states: {
     uncommitted: {
-      description: 'No consumer has committed an offset. Lists of offsets leave this key out.',
+      description: 'No consumer has committed an offset, so offset listings omit this key.',
       on: { commit: { target: 'committed', actions: 'recordCommit' }, list: {} },
     },
     committed: {

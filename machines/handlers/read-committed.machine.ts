@@ -89,12 +89,12 @@ export const readCommittedMachine = setup({
   },
 }).createMachine({
   id: 'read-committed',
-  description: 'One replica: it commits transactions alone, and merges the committed values of other nodes.',
+  description: 'One replica: it commits transactions locally, and merges committed values from other nodes.',
   context: ({ input }) => ({ self: input.self, time: input.time, writes: [], reads: [], budget: 0 }),
   initial: 'idle',
   states: {
     idle: {
-      description: 'Holds only committed values. Of two values of a key, it keeps the higher stamp.',
+      description: 'Holds only committed values. For each key, the value with the highest timestamp wins.',
       on: {
         begin: { target: 'running', actions: 'openBuffer' },
         merge: { guard: 'hasHigherStamp', actions: ['advanceClock', 'storeOther'] },

@@ -86,7 +86,7 @@ export const transactionMachine = setup({
   initial: 'running',
   states: {
     running: {
-      description: 'Takes its operations in order. No other transaction runs at the same time.',
+      description: 'Executes its operations in order. No other transaction runs at the same time.',
       always: { guard: 'isTooLarge', target: 'aborted' },
       on: {
         read: { actions: 'recordRead' },
@@ -96,6 +96,6 @@ export const transactionMachine = setup({
       },
     },
     committed: { type: 'final', description: 'Every later transaction sees all of its writes.' },
-    aborted: { type: 'final', description: 'None of its writes happened. The client gets error 14.' },
+    aborted: { type: 'final', description: 'None of its writes were applied. The client gets error 14.' },
   },
 });

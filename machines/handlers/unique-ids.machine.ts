@@ -34,7 +34,7 @@ export const uniqueIdsMachine = setup({
   initial: 'issuing',
   states: {
     issuing: {
-      description: 'Answers at once. There is no other state, because the node never waits.',
+      description: 'Responds immediately. This is the only state, because the node never waits.',
       on: { generate: { actions: ['count', 'issue'] } },
     },
   },

@@ -3,9 +3,9 @@ import { chartActions } from '../chart.ts';
 import { ERROR, type Outcome } from '../operations.ts';
 
 /**
- * A lease deletes its keys when it is not renewed in time. Grants, renewals and the expiry all go through the log, so
- * a deposed leader can neither renew a lease nor end one. Only the countdown is local to the leader. No wall clock is
- * read, and no time is sent from one node to another.
+ * A lease deletes its keys unless it is renewed in time. Grants, renewals and expiries all go through the log, so a
+ * deposed leader can neither renew nor expire a lease. Only the countdown is local to the leader. Leases never read a
+ * wall clock, and nodes never exchange times.
  */
 export type LeaseContext = {
   /** How long the lease lasts after a renewal. */
@@ -93,7 +93,7 @@ export const leaseMachine = setup({
 }).createMachine({
   id: 'lease',
   description:
-    'One lease, as one node sees it. The log decides whether it exists, and the leader counts its time.',
+    'One lease, as seen by one node. The log determines whether it exists, and the leader tracks its expiry.',
   context: { ttlMs: 0, renewed: 0, dueMs: 0 },
   initial: 'absent',
   states: {
@@ -116,11 +116,11 @@ export const leaseMachine = setup({
       },
       states: {
         untimed: {
-          description: 'This node runs no countdown. On a follower the lease stays here.',
+          description: 'This node is not counting down. On a follower, the lease stays in this state.',
           on: { 'countdown.started': { target: 'counting', actions: 'allowFullTtl' } },
         },
         counting: {
-          description: 'This node leads, and waits for a whole TTL.',
+          description: 'This node is the leader, and waits for a full TTL.',
           on: {
             'time.passed': {
               guard: 'isDue',
@@ -131,7 +131,8 @@ export const leaseMachine = setup({
           },
         },
         expiring: {
-          description: 'The expiry is proposed. A renewal that precedes it in the log still saves the lease.',
+          description:
+            'The expiry has been proposed. A renewal that precedes it in the log still keeps the lease alive.',
           on: {
             'time.passed': { guard: 'isDue', actions: ['scheduleRetry', 'proposeExpiry'] },
             'leadership.lost': { target: 'untimed' },

@@ -11,9 +11,14 @@ export type Transaction = {
 export const OPERATORS = ['=', '!=', '<', '>'] as const;
 export const COUNTERS = ['written', 'created', 'version'] as const;
 
+/** @useDeclaredType */
+export type ComparisonOperator = (typeof OPERATORS)[number];
+/** @useDeclaredType */
+export type KeyCounter = (typeof COUNTERS)[number];
+
 /** A condition on every key of a range, before the transaction. An empty range counts as one missing key. */
-export type Comparison = { readonly range: KeyRange; readonly operator: (typeof OPERATORS)[number] } & (
-  | { readonly field: (typeof COUNTERS)[number]; readonly operand: number }
+export type Comparison = { readonly range: KeyRange; readonly operator: ComparisonOperator } & (
+  | { readonly field: KeyCounter; readonly operand: number }
   | { readonly field: 'lease'; readonly operand: string | null }
   /** It never holds for a missing key. An operand with an encoding is compared as bytes, and any other as JSON. */
   | { readonly field: 'value'; readonly operand: Content }
@@ -33,7 +38,7 @@ export type ReadStep = {
   readonly limit?: number;
   /** Default: by key, ascending. */
   readonly sort?: {
-    readonly field: 'key' | 'value' | (typeof COUNTERS)[number];
+    readonly field: 'key' | 'value' | KeyCounter;
     readonly isDescending: boolean;
   };
   readonly written?: Bounds;

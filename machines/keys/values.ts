@@ -8,6 +8,7 @@ export type KeyRange = { readonly from: Bytes; readonly to: Bytes | null };
 
 /** How a string holds a value that was written as bytes: as JSON text, as other text, or in Base64. */
 export const ENCODINGS = ['json', 'text', 'base64'] as const;
+/** @useDeclaredType */
 export type Encoding = (typeof ENCODINGS)[number];
 
 /** A stored value. Without an encoding it was written as JSON, and may be any JSON value. */
@@ -21,7 +22,7 @@ export type KeyState = Content & {
   readonly created: number;
   /** The number of writes since it was created, from 1. */
   readonly version: number;
-  /** The id of the lease whose end deletes it. */
+  /** The id of the lease that the key is attached to. */
   readonly lease: string | null;
 };
 

@@ -184,7 +184,7 @@ export const maelstromIoMachine = setup({
     ],
     'requests.received': {
       actions: ['refuseRequests', 'countRefusals'],
-      description: 'Only a node that serves takes new requests.',
+      description: 'New requests are accepted only while the node is serving.',
     },
     'echo.received': [
       { guard: 'expectsReply', actions: ['refuseEcho', 'countReply'] },
@@ -203,7 +203,7 @@ export const maelstromIoMachine = setup({
   states: {
     awaitingInit: {
       description:
-        'The node has no name and no peers. Clients get error 11 and can try again; messages of other nodes are ignored.',
+        'The node has no name and no peers. Clients get error 11 and can retry; peer messages are ignored.',
       on: {
         'init.received': [
           {
@@ -225,7 +225,7 @@ export const maelstromIoMachine = setup({
     },
     serving: {
       description:
-        'The node has its name. It submits requests, answers clients, and takes messages of other nodes.',
+        'The node is initialized. It submits requests, responds to clients, and handles peer messages.',
       on: {
         'requests.received': { actions: ['submitRequests', 'openRequests'] },
         'echo.received': { guard: 'expectsReply', actions: ['replyEcho', 'countReply'] },
@@ -236,7 +236,7 @@ export const maelstromIoMachine = setup({
     },
     draining: {
       description:
-        'No more input will come. The node answers the requests that it can still finish, and refuses new ones (error 11).',
+        'Input has ended. The node finishes the requests that it can, and refuses new ones (error 11).',
       on: {
         'drain.completed': { target: 'closed', actions: 'exit' },
         'node.failed': { target: 'closed', actions: ['noteFailure', 'exit'] },
@@ -244,7 +244,7 @@ export const maelstromIoMachine = setup({
     },
     failed: {
       description:
-        'The disk has failed, and every open request has been answered. New ones are refused with the reason (error 11); messages of other nodes are ignored.',
+        'The disk has failed, and all pending requests have been answered. New ones are refused with the reason (error 11); peer messages are ignored.',
       on: {
         // An answer that comes now may depend on a write that is not durable.
         'answers.ready': { actions: 'passOver' },
@@ -253,7 +253,7 @@ export const maelstromIoMachine = setup({
     },
     closed: {
       description:
-        'The node writes nothing more. This is not a final state: messages that still arrive are counted.',
+        'The node produces no more output. This is not a final state, because late messages are still counted.',
       on: {
         'init.received': { actions: 'passOver' },
         'init.malformed': { actions: 'passOver' },

@@ -54,7 +54,7 @@ export type Progress = {
   readonly active: boolean;
   /** The value of `active` at the last check of the quorum. The follower's next answer may still be on its way. */
   readonly wasActive: boolean;
-  /** The follower catches up, and may miss so many more checks of the quorum: see `graceAfterCheck`. */
+  /** How many more quorum checks the follower may miss while it catches up. See `graceAfterCheck`. */
   readonly grace: number;
   readonly due: Due;
   /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
@@ -240,7 +240,7 @@ export type RaftInput = {
   readonly id: string;
   /** The voters that `init` names. A membership in the log replaces them. Empty for a node that joins a cluster. */
   readonly voters: readonly string[];
-  /** Seeds the election timeouts: an unsigned 32-bit integer. Each node needs another one. */
+  /** Seeds the election timeouts: an unsigned 32-bit integer, which must differ between nodes. */
   readonly seed: RandomState;
   /**
    * The number of this incarnation, different from all earlier ones. With it, a node without `restored` does not vote until

@@ -19,7 +19,7 @@ import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, Stat
 /** One incarnation of a node. */
 export type Incarnation = {
   readonly node: string;
-  /** Each start of a node has other numbers, in no order. */
+  /** Differs each time the node starts. The numbers are not ordered. */
   readonly incarnation: number;
 };
 
@@ -56,7 +56,10 @@ export type Entry = {
   readonly bytes: number;
 };
 
-/** The fields of every message between nodes: the sender, and its current term. */
+/**
+ * The fields of every message between nodes: the sender, and its current term.
+ * @inline
+ */
 type Header = { readonly from: string; readonly term: number };
 
 /** AppendEntries (paper figure 2). It is also the heartbeat, and confirms reads by `round` (thesis section 6.4). */
@@ -71,7 +74,7 @@ export type AppendRequest = Header &
     readonly round: number;
   };
 
-/** The answer to an AppendRequest. It leaves when the entries are durable. */
+/** The response to an AppendRequest, sent once the entries are durable. */
 export type AppendResponse = Header & {
   readonly type: 'append.response';
   readonly success: boolean;
@@ -91,6 +94,7 @@ export type AppendResponse = Header & {
 /**
  * A candidate with an empty log sends its incarnation, and each answer repeats it. The candidate may have lost its disk,
  * and must not count late answers to an earlier incarnation. Left out otherwise.
+ * @inline
  */
 type Nonce = { readonly nonce?: number };
 
@@ -101,7 +105,7 @@ export type PreVoteRequest = Header &
     readonly lastIndex: number;
     readonly lastTerm: number;
   };
-/** The answer to a PreVoteRequest. */
+/** The response to a PreVoteRequest. */
 export type PreVoteResponse = Header &
   Nonce & {
     readonly type: 'prevote.response';
@@ -121,7 +125,7 @@ export type VoteRequest = Header &
     /** The `recovering` of the receiver's pre-vote. It shows that this request is no late copy from the first election. */
     readonly readmits?: number;
   };
-/** The answer to a VoteRequest. It leaves when the vote is durable. */
+/** The response to a VoteRequest, sent once the vote is durable. */
 export type VoteResponse = Header & Nonce & { readonly type: 'vote.response'; readonly granted: boolean };
 
 /** TimeoutNow (thesis section 3.10): the leader asks its successor to start an election at once. */
@@ -144,7 +148,7 @@ export type SnapshotRequest = Header & {
   readonly round: number;
 };
 
-/** The answer to a SnapshotRequest. It leaves when the chunk is durable. */
+/** The response to a SnapshotRequest, sent once the chunk is durable. */
 export type SnapshotResponse = Header & {
   readonly type: 'snapshot.response';
   /** The index and the term of the checkpoint that it is about. */

@@ -5,7 +5,7 @@ export function majority(size: number): number {
   return Math.floor(size / 2) + 1;
 }
 
-/** Whether no majority is left after so many refusals. */
+/** Whether this many refusals rule out a majority. */
 export function isLost(refusals: number, size: number): boolean {
   return size - refusals < majority(size);
 }

@@ -9,12 +9,13 @@ export const leader = {
       guard: 'majorityHoldsEntryOfThisTerm',
       actions: ['commit', 'applyCommitted'],
       description:
-        'An entry of this term is on the disks of a majority: it is committed, with all entries before it (5.3, 5.4.2).',
+        'An entry from this term is durable on a majority, so it and all earlier entries are committed (5.3, 5.4.2).',
     },
     {
       guard: 'majorityConfirmedRound',
       actions: ['confirmReads', 'serveReads'],
-      description: 'A majority has answered since these reads arrived: this node still leads (thesis 6.4).',
+      description:
+        'A majority has responded since these reads arrived, so this node is still the leader (thesis 6.4).',
     },
   ],
   on: {
@@ -31,14 +32,14 @@ export const leader = {
     'heartbeat.timeout': { actions: ['markHeartbeat', 'setHeartbeatTimer'] },
     'batch.timeout': {
       actions: 'endBatch',
-      description: 'Some followers lack entries or the commit index: they get them all in one message.',
+      description: 'Followers that are missing entries or the commit index receive them in a single message.',
     },
     'quorum.timeout': [
       { guard: 'hasActiveMajority', actions: ['forgetActivity', 'sendChunks', 'setQuorumTimer'] },
       {
         target: 'follower',
         actions: ['stepDown', 'announceLeader'],
-        description: 'CheckQuorum: a leader that a majority does not answer steps down (thesis 6.2).',
+        description: 'CheckQuorum: the leader steps down if it does not hear from a majority (thesis 6.2).',
       },
     ],
     'term.seen': { guard: 'isDisruptive', actions: 'countDisruptive' },
@@ -52,7 +53,7 @@ export const leader = {
       {
         guard: 'isTransferToSelf',
         actions: 'queueConfirmation',
-        description: 'This node may have been deposed, so it answers only after a round of reads.',
+        description: 'This node may have been deposed, so it confirms its leadership before responding.',
       },
       { guard: 'isNewRequest', actions: ['recordRequest', 'answerTransfer'] },
     ],
@@ -60,18 +61,18 @@ export const leader = {
   states: {
     establishing: {
       description:
-        'Has not committed an entry of its own term yet, so it does not know what is committed: reads wait (thesis 6.4).',
+        'Has not yet committed an entry in its own term, so it does not know the commit index, and reads must wait (thesis 6.4).',
       always: [
         {
           guard: 'isEstablishedInChange',
           target: 'changing',
-          description: 'An earlier leader has begun a change of members: this one completes it.',
+          description: 'Completes a membership change that an earlier leader started.',
         },
         { guard: 'isEstablished', target: 'serving' },
       ],
     },
     serving: {
-      description: 'Takes requests, and confirms rounds of reads with a majority.',
+      description: 'Accepts requests, and confirms each round of reads with a majority.',
       on: {
         'turn.ended': { actions: ['planTurnWithReads', 'carryOutPlan'] },
         'quorum.timeout': {
@@ -79,7 +80,7 @@ export const leader = {
           target: 'transferring',
           actions: ['chooseSuccessor', 'setQuorumTimer'],
           description:
-            "The leader's disk has confirmed nothing for an election timeout, while a majority kept up: another node should lead.",
+            "The leader's disk has stalled for an election timeout while a majority kept up, so another node should lead.",
         },
         'transfer.requested': {
           guard: 'isTransferable',
@@ -99,7 +100,7 @@ export const leader = {
     },
     changing: {
       description:
-        'Serves while the members change: old and new voters decide together until the joint membership is committed, then the new ones alone (thesis 4.3).',
+        'Keeps serving during a membership change. Decisions need both the old and the new voters until the joint membership is committed, and then only the new ones (thesis 4.3).',
       on: {
         'turn.ended': [
           {
@@ -112,7 +113,8 @@ export const leader = {
             guard: 'isRemoved',
             target: 'resigning',
             actions: ['planResignation', 'carryOutPlan', 'sendCampaign'],
-            description: 'A membership without this node is committed: it led until then (thesis 4.2.2).',
+            description:
+              'The leader stays in office until the membership that removes it is committed (thesis 4.2.2).',
           },
           { actions: ['planTurnWithReads', 'carryOutPlan'] },
         ],
@@ -126,7 +128,7 @@ export const leader = {
     },
     transferring: {
       description:
-        'Takes no new requests, brings its successor up to date, and asks it to start an election (thesis 3.10).',
+        'Accepts no new requests, brings its successor up to date, and asks it to start an election (thesis 3.10).',
       entry: 'setTransferTimer',
       exit: 'clearTransferTimer',
       on: {

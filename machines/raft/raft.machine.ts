@@ -29,14 +29,14 @@ export const raftMachine = setup({
   guards: raftGuards,
 }).createMachine({
   id: 'raft',
-  description: 'One node of a Raft cluster: who leads, what is in the log, and what of it is committed.',
+  description: 'One node of a Raft cluster: its role, its log and its commit index.',
   context: createRaftContext,
   initial: 'follower',
   on: {
     'term.seen': {
       target: '.follower.waiting',
       actions: ['adoptTerm', 'persistHardState', 'announceLeader'],
-      description: 'A later term exists: the node becomes a follower in it (5.1).',
+      description: 'The node has seen a newer term, and becomes a follower in it (5.1).',
     },
     'message.stale': { actions: ['countStale', 'answerWithTerm'] },
     'append.request': [
@@ -52,12 +52,12 @@ export const raftMachine = setup({
           'applyCommitted',
           'takeCheckpoint',
         ],
-        description: 'The term has a leader, and the logs agree where its message starts.',
+        description: "The log matches the leader's at the entry that precedes the new ones.",
       },
       {
         target: '.follower.following',
         actions: ['followLeader', 'announceNewLeader', 'reportRecovery', 'reject'],
-        description: 'The term has a leader, whose log differs from this one before its message starts.',
+        description: "The log does not match the leader's at the entry that precedes the new ones.",
       },
     ],
     'snapshot.request': [
@@ -83,12 +83,12 @@ export const raftMachine = setup({
         guard: 'extendsSnapshot',
         target: '.follower.following',
         actions: ['takeChunk', 'announceNewLeader', 'stageChunk', 'askForChunk'],
-        description: 'The next chunk is kept on disk, beside the state in use.',
+        description: 'The next chunk is stored on disk, separately from the current state.',
       },
       {
         target: '.follower.following',
         actions: ['followLeader', 'announceNewLeader', 'askForChunk'],
-        description: 'Another chunk is needed first.',
+        description: 'The chunk is out of order.',
       },
     ],
     'vote.request': [
@@ -102,7 +102,8 @@ export const raftMachine = setup({
     'prevote.request': [{ guard: 'isUpToDate', actions: 'grant' }, { actions: 'refuse' }],
     'checkpoint.requested': {
       actions: 'hastenCheckpoint',
-      description: 'The next turn of a leader, or the next entries of a follower, start a checkpoint.',
+      description:
+        "A checkpoint starts with the leader's next turn, or when a follower next receives entries.",
     },
     'checkpoint.durable': [
       {
@@ -114,16 +115,15 @@ export const raftMachine = setup({
       { actions: 'countUnexpected' },
     ],
     'turn.ended': { description: 'Only a leader has something to send at the end of a turn.' },
-    'log.durable': { description: 'Only a leader counts copies of its entries.' },
+    'log.durable': { description: 'Only a leader tracks the replication of its entries.' },
     '*': {
       actions: 'countUnexpected',
-      description:
-        'This role does not expect the event, or it is late. Nodes repeat the messages that matter.',
+      description: 'The event is late, or unexpected in this role. Messages that matter are retransmitted.',
     },
   },
   states: {
     follower: {
-      description: 'Answers leaders and candidates (5.2).',
+      description: 'Responds to leaders and candidates (5.2).',
       initial: 'waiting',
       on: {
         'campaign.request': {
@@ -135,13 +135,16 @@ export const raftMachine = setup({
       states: {
         waiting: {
           description:
-            'Knows no live leader. It may vote, and starts an election when its election timeout expires.',
+            'Knows of no live leader. It may vote, and starts an election when its election timeout expires.',
           entry: 'setElectionTimer',
           on: {
             'election.timeout': [
               { guard: 'isAlone', target: '#raft.candidate.vote' },
               { guard: 'mayCampaign', target: '#raft.candidate.preVote' },
-              { description: 'A learner, a removed node, or one without a cluster: it waits (thesis 4.2).' },
+              {
+                description:
+                  'Learners, removed nodes and nodes without a cluster never start an election (thesis 4.2).',
+              },
             ],
           },
         },
@@ -153,14 +156,16 @@ export const raftMachine = setup({
             'term.seen': {
               guard: 'isDisruptive',
               actions: 'countDisruptive',
-              description: 'A candidate cannot disrupt a live leader: it gets no answer (thesis 4.2.3).',
+              description:
+                'The request is ignored, so that a candidate cannot disrupt a live leader (thesis 4.2.3).',
             },
             'prevote.request': { actions: 'refuse' },
             'vote.request': [
               {
                 guard: 'mayVoteFor',
                 actions: 'grant',
-                description: 'A copy of the request with which this leader won: it has this vote already.',
+                description:
+                  'A duplicate of the request that elected this leader. The vote has already been granted.',
               },
               { actions: 'refuse' },
             ],
@@ -170,7 +175,7 @@ export const raftMachine = setup({
       },
     },
     candidate: {
-      description: 'Has heard no leader for an election timeout, and tries to become the leader.',
+      description: 'Has not heard from a leader for an election timeout, and tries to become the leader.',
       initial: 'preVote',
       exit: 'clearElectionTimer',
       on: {
@@ -178,7 +183,7 @@ export const raftMachine = setup({
           guard: 'mayVoteFor',
           target: 'follower.waiting',
           actions: ['recordVote', 'persistHardState', 'grant'],
-          description: 'Another candidate of this term gets the vote, and time to win.',
+          description: 'Votes for another candidate in this term, and gives it time to win.',
         },
       },
       states: {
@@ -191,14 +196,13 @@ export const raftMachine = setup({
               guard: 'defersTo',
               target: '#raft.follower.waiting',
               actions: ['defer', 'grant'],
-              description:
-                'Two nodes ask at the same time: one goes first, so that they do not split the votes.',
+              description: 'When two nodes campaign at the same time, one yields to avoid a split vote.',
             },
             'election.timeout': [
               {
                 guard: 'mayFoundCluster',
                 target: 'vote',
-                description: 'The first election has waited for all voters, and goes on with a majority.',
+                description: 'The first election stops waiting for all voters, and proceeds with a majority.',
               },
               { actions: ['retryPreVote', 'requestPreVotes', 'setElectionTimer'] },
             ],
@@ -215,7 +219,7 @@ export const raftMachine = setup({
             'vote.response': { actions: 'recordAnswer' },
             'election.timeout': {
               target: 'preVote',
-              description: 'No candidate won in time: begin again, with another random timeout.',
+              description: 'No candidate won in time, so the node starts over with a new random timeout.',
             },
           },
           always: [

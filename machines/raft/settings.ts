@@ -4,32 +4,38 @@ export type RaftSettings = {
   readonly id: string;
   /** The number of this incarnation; 0 if unknown. */
   readonly incarnation: number;
-  /** A node that has heard no leader for one to two times as long starts an election. */
+  /** A node starts an election if it has not heard from a leader for a random time between this and twice this. */
   readonly electionTimeoutMs: number;
   /** How often a leader sends heartbeats. Well below the election timeout. */
   readonly heartbeatMs: number;
   /** How long entries and commit indexes may wait for a follower that no decision needs. */
   readonly batchDelayMs: number;
-  /** The most bytes of entries in one message. A single larger entry is sent all the same. */
+  /** The maximum size of the entries in one message. A single larger entry is still sent. */
   readonly maxMessageBytes: number;
-  /** The most unacknowledged messages with entries for one follower. */
+  /** The maximum number of unacknowledged append messages per follower. */
   readonly maxInflightMessages: number;
-  /** The most unacknowledged bytes of entries for one follower. */
+  /** The maximum size of the unacknowledged entries per follower. */
   readonly maxInflightBytes: number;
-  /** A learner can become a voter if it lacks at most so many entries. A voter that lacks more would delay commits. */
+  /**
+   * A learner can be promoted only if it is at most this many entries behind. A voter that lags further would delay
+   * commits.
+   */
   readonly promotionLagEntries: number;
-  /** A checkpoint is due when so many entries have been applied since the last one, */
+  /** A checkpoint is due once this many entries have been applied since the last one. */
   readonly checkpointEntries: number;
-  /** or so many bytes of entries. */
+  /** A checkpoint is also due once this many bytes of entries have been applied. */
   readonly checkpointBytes: number;
-  /** The most entries before a checkpoint that stay in the log, for followers that are slightly behind. */
+  /** The maximum number of entries to keep before a checkpoint, for followers that are slightly behind. */
   readonly trailingEntries: number;
   /**
-   * A leader keeps up to so many bytes of log before its checkpoint, for followers that catch up. A follower that needs
-   * more gets the latest snapshot instead, so the settings alone limit the log.
+   * The maximum size of the log that a leader retains before its checkpoint, for followers that are catching up. A
+   * follower that needs more gets the latest snapshot instead, so the log stays bounded.
    */
   readonly retainedBytes: number;
-  /** A follower that catches up may miss so many checks of the quorum in a row, and keeps its snapshot and its log. */
+  /**
+   * How many consecutive quorum checks a follower may miss while catching up, before the leader releases its snapshot
+   * and log.
+   */
   readonly graceChecks: number;
 };
 

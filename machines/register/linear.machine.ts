@@ -19,7 +19,7 @@ export type RegisterContext = {
   readonly created: number;
   /** The number of writes since then. */
   readonly version: number;
-  /** The id of the lease whose end deletes the key. */
+  /** The id of the lease that the key is attached to. */
   readonly lease: string | null;
   /** The index of the operation that is applied now. */
   readonly index: number;

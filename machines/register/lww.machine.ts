@@ -71,11 +71,11 @@ export const lwwRegisterMachine = setup({
   },
   states: {
     absent: {
-      description: 'This node knows no entry for this key.',
+      description: 'This node has no entry for the key.',
       on: { 'entry.read': { actions: 'answerMissing' } },
     },
     weighing: {
-      description: 'Passes on at once: a new entry has won, and its kind decides the next state.',
+      description: 'A transient state: a new entry has won, and its kind determines the next state.',
       always: [{ guard: 'isDeletion', target: 'deleted' }, { target: 'live' }],
     },
     live: {

@@ -93,8 +93,7 @@ export const siblingsRegisterMachine = setup({
   },
 }).createMachine({
   id: 'siblings-register',
-  description:
-    'One key, which keeps each version until a client that has seen it writes. A conflict is a state.',
+  description: 'One key, which keeps each version until a client that has seen it overwrites it.',
   context: { versions: NO_VERSIONS, vc: null },
   initial: 'absent',
   on: {
@@ -111,9 +110,9 @@ export const siblingsRegisterMachine = setup({
     'versions.read': { actions: 'answerSiblings' },
   },
   states: {
-    absent: { description: 'This node knows no version of this key. A read returns no values.' },
+    absent: { description: 'This node has no version of the key. A read returns no values.' },
     weighing: {
-      description: 'Passes on at once: the number of values decides the next state.',
+      description: 'A transient state: the number of values determines the next state.',
       always: [
         { guard: 'hasNone', target: 'deleted' },
         { guard: 'hasOne', target: 'settled' },
@@ -121,7 +120,7 @@ export const siblingsRegisterMachine = setup({
       ],
     },
     settled: { description: 'The key has one value.' },
-    conflicted: { description: 'The key has several values. The writer of each had not seen the others.' },
+    conflicted: { description: 'The key has several values that were written concurrently.' },
     deleted: {
       description: 'The key has no value. A tombstone remains, which rejects the deleted versions.',
     },

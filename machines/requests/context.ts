@@ -1,7 +1,7 @@
 import { isAtMostOnce, isForOwner, isLogged } from '../operations.ts';
 import type { Submission } from './events.ts';
 
-/** What can become of a request: a read enters no log, a write does, and an administrator's change is sent only once. */
+/** How a request is handled: a read is not logged, a write is, and an admin change is sent only once. */
 export type RequestKind = 'read' | 'write' | 'admin';
 
 /** A request without an answer. */
@@ -10,7 +10,10 @@ export type OpenRequest = Submission & {
   readonly reachedIndex?: number;
 };
 
-/** From this size on, a request is large: small ones pass it, and only a few are on their way to the leader at a time. */
+/**
+ * The size from which a request counts as large. Small requests overtake large ones, of which only a few are in flight
+ * at a time.
+ */
 export const LARGE_BYTES = 16 * 1024;
 
 export function isLarge({ bytes }: Submission): boolean {

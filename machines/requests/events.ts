@@ -9,10 +9,10 @@ import type {
 } from '../operations.ts';
 import type { Incarnation } from '../raft/events.ts';
 
-/** A request that only the leader can serve: of a client, of an operator, or of a read by token. */
+/** A request that only the leader can serve, from a client, an operator or a session read. */
 export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes'> & {
   readonly op: LoggedOperation | UnloggedOperation | ActorOperation | AdminOperation;
-  /** The number of the read by token that waits for the outcome; null if the client itself does. */
+  /** The number of the session read that is waiting for the outcome; null if the client itself is. */
   readonly reader: number | null;
   /** When the client's request arrived. */
   readonly sinceMs: number;
@@ -20,7 +20,7 @@ export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes'> & {
   readonly minIndex: number;
 };
 
-/** The outcome of a read by token that the leader served. */
+/** The outcome of a session read that the leader served. */
 export type SettledRead = {
   readonly reader: number;
   readonly outcome: Outcome;

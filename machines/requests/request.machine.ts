@@ -41,14 +41,14 @@ export const requestMachine = setup({
   guards: {
     /** The requests are reads, which enter no log. */
     isRead: guard(({ kind }) => kind === 'read'),
-    /** Copies of the requests do no harm: each is applied once. That does not hold for what an administrator asks. */
+    /** The requests are deduplicated, so they are safe to resend. Admin requests are not. */
     isRepeatable: guard(({ kind }) => kind !== 'admin'),
     /** With these outcomes every request has its answer. */
     reportsAll: guard('outcomes.received', reportsAll),
   },
 }).createMachine({
   id: 'request',
-  description: 'A client request, from its arrival to its one answer.',
+  description: 'A client request, from its arrival to its single response.',
   context: createRequestContext,
   initial: 'inNoLog',
   states: {
@@ -66,7 +66,7 @@ export const requestMachine = setup({
       },
     },
     perhapsInLog: {
-      description: 'A leader may have received the request, and may still carry it out.',
+      description: 'A leader may have received the request, and may still apply it.',
       on: {
         'forward.due': { guard: 'isRepeatable', actions: ['recordForward', 'forward'] },
         'outcomes.received': OUTCOMES,
@@ -74,15 +74,16 @@ export const requestMachine = setup({
         'node.failed': { target: 'unknown', actions: 'reportUnknown' },
       },
     },
-    answered: { type: 'final', description: 'The client has the outcome that the leader reported.' },
+    answered: { type: 'final', description: 'The client has received the outcome that the leader reported.' },
     refused: {
       type: 'final',
       description:
-        'The client has error 11: the operation did not happen and never will. It is safe to retry.',
+        'The client has received error 11: the operation was not applied and never will be. It is safe to retry.',
     },
     unknown: {
       type: 'final',
-      description: 'The client has error 0 or 13: the operation may have happened, or may still happen.',
+      description:
+        'The client has received error 0 or 13: the operation may have been applied, or may be applied later.',
     },
   },
 });

@@ -136,7 +136,7 @@ export const rywReadMachine = setup({
   on: {
     'input.ended': {
       target: '.failed',
-      description: 'The read waits for a message that cannot come, so it is dropped.',
+      description: 'The read is waiting for a message that can no longer arrive, so it is dropped.',
     },
     'read.began': {},
     applied: {},
@@ -146,7 +146,7 @@ export const rywReadMachine = setup({
   },
   states: {
     checking: {
-      description: 'Decides at once whether this node or the leader serves the read.',
+      description: 'A transient state that decides whether this node or the leader serves the read.',
       on: {
         'read.began': [
           { guard: 'wantsLeader', target: 'redirecting' },
@@ -156,7 +156,7 @@ export const rywReadMachine = setup({
       },
     },
     waitingForApply: {
-      description: 'This follower has not applied the token yet. It gets a little time to catch up.',
+      description: 'This follower is behind the session token, and waits briefly to catch up.',
       entry: 'setWaitTimer',
       exit: 'clearWaitTimer',
       on: {
@@ -166,12 +166,12 @@ export const rywReadMachine = setup({
           guard: 'leadsNow',
           target: 'redirecting',
           description:
-            'This node leads now. A leader serves reads only after a majority has confirmed that it leads.',
+            'This node has become the leader, so it serves reads only after a majority has confirmed its leadership.',
         },
       },
     },
     servingLocally: {
-      description: 'This node has applied the token, and answers from its own state.',
+      description: 'This node has caught up with the session token, and responds from its own state.',
       entry: 'serve',
       always: { target: 'done' },
     },

@@ -19,21 +19,24 @@ import type { Request } from './request.ts';
 import { inBrief } from './request-failed.ts';
 import type { ActorSnapshot } from './snapshots.ts';
 
-/** Selects actors as they are stored. All given conditions must hold. */
+/** Selects actors by their stored state. An actor must match all the given conditions. */
 export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
-  /** An active state, such as `paid`, or `shipping.packed` for a state within another. */
+  /** An active state, such as `paid`, or `shipping.packed` for a nested state. */
   readonly state?: StatePath<M> | undefined;
-  /** Suspended actors have `error`. */
+  /** Use `error` for suspended actors. */
   readonly status?: ActorSnapshot['status'] | undefined;
-  /** The `version` of the machine that has stored the actor; empty for none. */
+  /** The `version` of the machine that last saved the actor; an empty string for an unversioned machine. */
   readonly version?: string | undefined;
-  /** The actor has had its state value for so long: milliseconds, or a text such as `2h`. The oldest then come first. */
+  /**
+   * The minimum time in the current state, in milliseconds or as a string such as `2h`. Results are then sorted oldest
+   * first.
+   */
   readonly olderThan?: number | string | undefined;
-  /** The actor is active, and retries an invocation that has failed. */
+  /** Selects active actors that are retrying a failed invocation. */
   readonly retrying?: true | undefined;
   /**
-   * Values of the fields of `meta.indexes`, such as `{ customer: 'c-7' }`. They are compared as texts. While a deploy
-   * fills one of these indexes, the call fails with status 503.
+   * Values of `meta.indexes` fields, such as `{ customer: 'c-7' }`, compared as strings. While one of these indexes is
+   * being built after a deploy, the call fails with status 503.
    */
   readonly where?: Fields | undefined;
 };
@@ -48,7 +51,7 @@ export type ActorCount<M extends AnyStateMachine = AnyStateMachine> = {
   readonly groups: readonly CountGroup<ActorSnapshot<M>['value']>[];
 };
 
-/** The deadline applies to each page. */
+/** The options of a bulk operation. The deadline applies to each page separately. */
 export type BulkOptions = CallOptions & {
   /** Without a filter, the operation fails with status 400 unless this is true. */
   readonly all?: boolean | undefined;
@@ -60,9 +63,9 @@ export type BulkOptions = CallOptions & {
 const BULK_PAGE = 200;
 
 /**
- * The actors that match a filter, by the UTF-8 bytes of their ids. Created by `cluster.actors`.
+ * The actors that match a filter, sorted by the UTF-8 bytes of their ids. Created by `cluster.actors`.
  *
- * A change of all of them is not atomic: each actor takes its own step. After a failure, repeat the call.
+ * Bulk operations are not atomic: each actor takes its own step. If one fails, call it again.
  */
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
   readonly #connection: Connection;
@@ -92,7 +95,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     this.#options = options;
   }
 
-  /** Counts all that match the filter, from an index. `after` and `limit` do not apply. */
+  /** Counts the matching actors, using an index. Ignores `after` and `limit`. */
   async count(): Promise<ActorCount<M>> {
     const { key, path } = this.#target;
     const request = {
@@ -106,42 +109,66 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     return { count, groups };
   }
 
-  /** @see ClusterActor.retry */
+  /**
+   * Retries each matching actor.
+   * @see {@link ClusterActor.retry}
+   */
   retry(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('retry', {}, options);
   }
 
-  /** @see ClusterActor.pause */
+  /**
+   * Pauses each matching actor.
+   * @see {@link ClusterActor.pause}
+   */
   pause(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('pause', {}, options);
   }
 
-  /** Fires the next timer of each. @see ClusterActor.fire */
+  /**
+   * Fires the next timer of each matching actor.
+   * @see {@link ClusterActor.fire}
+   */
   fire(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('fire', {}, options);
   }
 
-  /** @see ClusterActor.discard */
+  /**
+   * Deletes the dead letters of each matching actor.
+   * @see {@link ClusterActor.discard}
+   */
   discard(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('discard', {}, options);
   }
 
-  /** @see ClusterActor.resume */
+  /**
+   * Resumes each matching actor.
+   * @see {@link ClusterActor.resume}
+   */
   resume(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('resume', {}, options);
   }
 
-  /** Skips the actors that need no migration. @see ClusterActor.migrate */
+  /**
+   * Migrates each matching actor that needs it.
+   * @see {@link ClusterActor.migrate}
+   */
   migrate(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('migrate', {}, options);
   }
 
-  /** An actor that takes a step between its selection and its change is refused. @see ClusterActor.replace */
+  /**
+   * Overwrites the state of each matching actor. One that changes after it was selected is listed in `refused`.
+   * @see {@link ClusterActor.replace}
+   */
   replace(state: ActorState<M>, options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('replace', state, options);
   }
 
-  /** An actor that takes a step between its selection and its deletion is refused. @see ClusterActor.delete */
+  /**
+   * Deletes each matching actor. One that changes after it was selected is listed in `refused`.
+   * @see {@link ClusterActor.delete}
+   */
   delete(options: BulkOptions = {}): Promise<BulkResult> {
     return this.#change('delete', {}, options);
   }

@@ -33,11 +33,11 @@ import { follow } from './stream.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
 
 export type SendOptions = ChangeOptions & {
-  /** Sends only if the actor had no event since this snapshot. Otherwise the operation fails with status 412. */
+  /** Sends the event only if the actor has not changed since this snapshot. Otherwise the call fails with status 412. */
   readonly ifUnchanged?: { readonly index: number } | undefined;
 };
 
-/** What `replace` gives an actor. The part that is left out stays as it is. */
+/** The new state for `replace`. Omitted fields keep their current values. */
 export type ActorState<M extends AnyStateMachine = AnyStateMachine> =
   | { readonly value: StateValueFrom<M>; readonly context?: ContextFrom<M> }
   | { readonly value?: StateValueFrom<M>; readonly context: ContextFrom<M> };
@@ -45,14 +45,17 @@ export type ActorState<M extends AnyStateMachine = AnyStateMachine> =
 export type HistoryOptions = ReadOptions & {
   /** Only the steps after this index. */
   readonly after?: number | undefined;
-  /** The most steps. */
+  /** The maximum number of steps to return. */
   readonly limit?: number | undefined;
 };
 
 export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOptions & {
   /** The input, if the actor has to be created. Without one, the machine gets `{ id }`. */
   readonly input?: InputFrom<M>;
-  /** Whether an actor that does not exist is created. Default: yes, unless its type wants explicit creation and `input` is missing. */
+  /**
+   * Whether to create the actor if it does not exist. Default: true, unless its type requires explicit creation and
+   * `input` is missing.
+   */
   readonly create?: boolean | undefined;
 };
 
@@ -63,8 +66,8 @@ type Target = Pick<Request, 'key' | 'path'> & {
 };
 
 /**
- * An actor of the cluster, as `createActor` of XState gives you one of your program. It is also an RxJS observable and an
- * async iterable of its snapshots: first the present one, then one after each event. Created by `cluster.actor`.
+ * A handle to a durable actor: the remote counterpart of XState's `createActor`. It is also an RxJS observable and an
+ * async iterable, which yield the current snapshot and then one per event. Created by `cluster.actor`.
  */
 export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends Watch<ActorSnapshot<M>> {
   readonly id: string;
@@ -96,7 +99,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * The actor as an actor ref of XState. The ref follows the actor until that is done or deleted, or until `stop()`.
+   * Returns an XState actor ref, which tracks the actor until it is done or deleted, or until you call `stop()`.
    *
    * @example
    * const ref = await cluster.actor<typeof order>('order', 'o-17').ref();
@@ -140,13 +143,13 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Sends an event. It is applied once, even if it had to be sent several times. Events that you send through the same
-   * object arrive in the order of the calls. Only one that failed with `applied: 'unknown'` may still arrive later.
+   * Sends an event. It is applied only once, even if the client has to retry. Events sent through the same handle
+   * arrive in call order, except that one that failed with `applied: 'unknown'` may still arrive later.
    *
    * @example
    * await order.send({ type: 'PAID' }, { idempotencyKey: webhook.id });
-   * @returns the snapshot after the event, with what the actor has emitted
-   * @throws RequestFailed with status 409 if the actor does not take the event in its state. The error has the state as
+   * @returns the snapshot after the event, with the events that the actor emitted
+   * @throws RequestFailed with status 409 if the actor refuses the event in its state. The error has the state as
    *   `value`, and the types of events that it takes as `takes`.
    * @throws TypeError if the event has a value that cannot be sent, such as a function
    */
@@ -155,12 +158,12 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Creates the actor, and resolves with its first snapshot. Without an input, the machine gets `{ id }`.
-   * With a `snapshot`, it continues an actor that has run elsewhere.
+   * Creates the actor, and resolves with its initial snapshot. The default input is `{ id }`. Pass a `snapshot` to
+   * import an actor that was running elsewhere.
    *
    * @example
    * await order.create({ snapshot: local.getPersistedSnapshot(), promises: 'fail' });
-   * @throws RequestFailed with status 409 if the actor exists, and 400 if the snapshot does not fit
+   * @throws RequestFailed with status 409 if the actor exists, and 400 if the snapshot does not match the machine
    */
   async create(...[options = {}]: CreateArguments<M, ChangeOptions>): Promise<ActorSnapshot<M>> {
     return await this.#create(options);
@@ -174,7 +177,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Reads the actor as XState's persisted snapshot, with its timers. It is undefined if the actor does not exist.
+   * Exports the actor as an XState persisted snapshot, with its timers. Resolves with undefined if it does not exist.
    *
    * @example
    * const exported = await cluster.actor('order', 'o-17').export();
@@ -188,7 +191,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Lets a suspended actor go on from its state before the failure. Its dead letters are offered again afterwards.
+   * Resumes a suspended actor from its state before the failure, and then redelivers its dead letters.
    * @throws RequestFailed with status 409 unless it is suspended, or is active and has dead letters
    */
   async retry(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
@@ -196,7 +199,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Stops the actor until `resume`. It refuses events, and its timers, invocations and messages wait.
+   * Pauses the actor. Until it is resumed, it refuses events, and its timers, invocations and messages are on hold.
    * @throws RequestFailed with status 409 if it is done or suspended
    */
   async pause(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
@@ -204,7 +207,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Lets a paused or suspended actor go on. Its invocations start again under their keys.
+   * Resumes a paused or suspended actor. Its invocations restart with the same idempotency keys.
    * @throws RequestFailed with status 409 if it is done
    */
   async resume(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
@@ -212,7 +215,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Stores the actor under the present code, with its migrations. A paused or finished actor stays so.
+   * Migrates the actor to the current version and saves it. A paused or finished actor keeps its status.
    * @throws RequestFailed with status 409 if it is suspended, or if the code cannot read it
    */
   async migrate(options: SendOptions = {}): Promise<ActorSnapshot<M>> {
@@ -220,7 +223,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Fires a timer before it is due: the one whose `key` is `timer`, or else the next one.
+   * Fires a timer early: the one whose `key` is `timer`, or by default the next one.
    * @throws RequestFailed with status 409 if it has no such timer, or is not active
    */
   async fire({
@@ -231,8 +234,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Gives the actor another state value, another context, or both. No action runs. The states that it leaves lose their
-   * timers and invocations, and those that it enters start theirs.
+   * Overwrites the actor's state value, its context, or both, without running any actions. The timers and invocations
+   * of exited states are cancelled, and those of entered states are started.
    *
    * @example
    * await order.replace({ value: 'paid' }, { ifUnchanged: snapshot });
@@ -247,7 +250,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * The latest steps of the actor, oldest first: as an array, or page by page with `for await`.
+   * Lists the actor's recent steps, oldest first. Await the result for an array, or page through it with `for await`.
    *
    * @example
    * for (const { time, event, value } of await order.history()) console.log(new Date(time), event.type, value);
@@ -265,12 +268,14 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     });
   }
 
-  /** Deletes the actor, if it exists. Its timers and invocations end, its history goes, and its id is free again. */
+  /**
+   * Deletes the actor and its history, if it exists, and cancels its timers and invocations. The id can then be reused.
+   */
   async delete(options: SendOptions = {}): Promise<void> {
     await this.#change('delete', 'DELETE', {}, options);
   }
 
-  /** Deletes the events that are kept for the actor because its code does not know them. See `undelivered`. */
+  /** Deletes the actor's dead letters, which `getSnapshot` lists as `undelivered`. */
   async discard(options: SendOptions = {}): Promise<void> {
     await this.#repair('discard', {}, options);
   }
@@ -307,10 +312,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     }
   }
 
-  /**
-   * Asks the cluster for the present snapshot, so unlike in XState it returns a promise. It is undefined if the actor
-   * does not exist.
-   */
+  /** Fetches the current snapshot, or undefined if the actor does not exist. Unlike in XState, this is asynchronous. */
   async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
     checkOptionNames('getSnapshot', options, READ_OPTIONS);
     const { key, path } = this.#target;
@@ -319,7 +321,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Calls a function with each event that the actor or its invocations emit from now on; with `*`, for all types.
+   * Listens for events that the actor or its invocations emit from now on. Use `*` for all event types.
    *
    * @example
    * order.on('paid', ({ amount }) => console.log(amount));

@@ -28,13 +28,13 @@ import { Watch } from './watch.ts';
 
 export type WriteOptions = ChangeOptions & {
   /**
-   * Writes only if the key is as in this entry, from `get`, `list`, `watch` or `put`. Otherwise the operation fails with
-   * status 412.
+   * Writes only if the key has not changed since `get`, `list`, `watch` or `put` returned this entry. Otherwise the
+   * call fails with status 412.
    */
   readonly ifUnchanged?: Pick<Entry<unknown>, 'value' | 'index'> | undefined;
   /**
-   * For the conflict store in mode vv: replaces the values that this context has seen, from `siblings`, `get` or `put`.
-   * Other values stay as siblings. Without a context, `put` adds a sibling, and `delete` fails.
+   * Conflict store in `vv` mode only: a causal context from `siblings`, `get` or `put`. The write replaces the values
+   * that it covers, and other values remain as siblings. Without a context, `put` adds a sibling and `delete` fails.
    */
   readonly context?: string | undefined;
 };
@@ -42,7 +42,10 @@ export type WriteOptions = ChangeOptions & {
 export type PutOptions = WriteOptions & {
   /** Writes only if the key does not exist. Otherwise the operation fails with status 412. */
   readonly ifAbsent?: boolean | undefined;
-  /** The `id` of a lease whose end deletes the key. The operation fails with status 404 if it has ended. */
+  /**
+   * The `id` of a lease. The key is deleted when the lease ends. If it has already ended, the call fails with status
+   * 404.
+   */
   readonly lease?: string | undefined;
 };
 
@@ -50,7 +53,7 @@ const WRITE_OPTIONS = ['ifUnchanged', 'context', ...CHANGE_OPTIONS];
 const PUT_OPTIONS = ['ifAbsent', 'lease', ...WRITE_OPTIONS];
 const LIST_OPTIONS = ['prefix', ...PAGE_OPTIONS];
 
-/** A cluster, as applications see it. Created by `connect`. */
+/** A client for a cluster's keys and actors. Created by `connect`. */
 export class Cluster<A extends Machines = Machines> {
   readonly #connection: Connection;
 
@@ -59,8 +62,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * The highest index that this client has seen. Another client that starts with it (`connect(urls, { index })`) sees at
-   * least as much, even in another process.
+   * The session token: the highest index that this client has seen. Pass it to `connect(urls, { index })` to continue
+   * the session in another client or process.
    */
   get index(): number {
     return this.#connection.index;
@@ -79,7 +82,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Writes a JSON value. It is applied once, even if it had to be sent several times. The conflict store gets it only once.
+   * Writes a JSON value. The write is applied only once, even if the client has to retry. A write that may have reached
+   * the conflict store is not retried.
    *
    * @example
    * await cluster.put('greeting', 'hello');
@@ -101,7 +105,7 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Deletes a key. Succeeds also if the key does not exist.
+   * Deletes a key. Succeeds even if the key does not exist.
    * @throws RequestFailed with status 412 if the condition does not hold
    */
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
@@ -118,7 +122,7 @@ export class Cluster<A extends Machines = Machines> {
     return { key, value: undefined, ...readStamp(reply) };
   }
 
-  /** Deletes all keys that begin with `prefix`, which must not be empty, at one index. Returns how many there were. */
+  /** Atomically deletes all keys that start with `prefix`, which must not be empty. Returns how many were deleted. */
   async deletePrefix(
     prefix: string,
     options: ChangeOptions = {},
@@ -130,8 +134,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Compares keys, and then reads, writes and deletes atomically. It is applied once, even if it had to be sent several
-   * times. A comparison that does not hold is no error: `succeeded` is false.
+   * Atomically compares keys, and then reads, writes and deletes. The transaction is applied only once, even if the
+   * client has to retry. A failed comparison does not throw; it sets `succeeded` to false.
    *
    * @example
    * const { succeeded } = await cluster.transaction({
@@ -150,7 +154,7 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Grants a lease, and keeps it alive. Its keys are deleted when it is revoked, or a TTL after this program has gone.
+   * Grants a lease and keeps it alive. Its keys are deleted when it is revoked, or one TTL after its last renewal.
    *
    * @example
    * const lease = await cluster.lease({ ttlMs: 10_000 });
@@ -162,12 +166,12 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Waits for a lock. Clients get it in the order in which they have asked. It uses the keys below `name/`.
+   * Acquires a lock, waiting if necessary. Clients acquire it in request order. It uses keys with the prefix `name/`.
    *
    * @example
    * const lock = await cluster.lock('locks/report');
    * await writeReport({ fencingToken: lock.token, signal: lock.signal }).finally(() => lock.release());
-   * @throws RequestFailed if `signal` ends the wait, or the cluster is out of reach
+   * @throws RequestFailed if `signal` cancels the wait, or the cluster is unreachable
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     checkOptionNames('lock', options, ['ttlMs', 'signal']);
@@ -175,7 +179,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Reads all values of a key of the conflict store (`actorum serve --workload lww-kv --mode vv`), as one node has them.
+   * Reads all concurrent values of a key from one node of the conflict store (`actorum serve --workload lww-kv --mode
+   * vv`).
    *
    * @example
    * const { values, context } = await cluster.siblings<string[]>('cart');
@@ -187,18 +192,21 @@ export class Cluster<A extends Machines = Machines> {
     return await readSiblings(this.#connection, key, options);
   }
 
-  /** Lists the keys of the conflict store with all their values. @see siblings @see list */
+  /**
+   * Like {@link Cluster.list}, but returns all the siblings of each key in the conflict store.
+   * @see {@link Cluster.siblings}
+   */
   listSiblings<T = unknown>(options: ListOptions = {}): List<Siblings<T>> {
     checkOptionNames('listSiblings', options, LIST_OPTIONS);
     return new List(() => listSiblings<T>(this.#connection, options));
   }
 
   /**
-   * Reads the siblings of a key, and replaces them by one value. A concurrent write stays as a new sibling.
+   * Reads a key's siblings and replaces them with a single value. A concurrent write becomes a new sibling.
    *
    * @example
    * await cluster.merge<string[]>('cart', (carts) => [...new Set(carts.flat())]);
-   * @param combine is called once, also with one value or none. It returns the new value; undefined deletes the values
+   * @param combine called once, even for one value or none. It returns the new value; undefined deletes the values
    * @throws RequestFailed as `siblings` and `put` do
    */
   async merge<T>(
@@ -214,8 +222,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Replaces a value by one that depends on it. If another client changes the key in the meantime, `change` is called
-   * again with the new value.
+   * Atomically reads, modifies and writes a value. If another client changes the key in the meantime, `change` is
+   * called again with the new value.
    *
    * @example
    * await cluster.update<number>('visits', (visits = 0) => visits + 1);
@@ -247,8 +255,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Lists entries by the UTF-8 bytes of their keys. On the Raft store all pages show the same moment. A loop that is so
-   * slow that the cluster's history no longer has that moment fails with status 410.
+   * Lists entries, sorted by the UTF-8 bytes of their keys. On the Raft store, all pages come from the same point in
+   * time. If that point drops out of the cluster's history during a slow iteration, it fails with status 410.
    *
    * @example
    * const users = await cluster.list<User>({ prefix: 'users/' }); // an array
@@ -264,12 +272,13 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * Follows a key, or all keys with a prefix: first the present state, then every change in order. After a lost
-   * connection it continues at any node without a gap. A deleted key has the value `undefined`.
+   * Watches a key or a prefix. It yields the current values, and then every change in order. After a lost connection,
+   * it resumes on any node without missing a change. A deleted key has the value `undefined`.
    *
-   * The result is an RxJS observable and an async iterable. If the cluster no longer has the missed changes, the watch
-   * lists again, and shows the keys that have changed or gone. With `since` it fails with status 410 instead.
-   * With `markSynced`, `{ synced: true }` follows the initial values, and each later list.
+   * The result is an RxJS observable and an async iterable. If the missed changes are no longer in the cluster's
+   * history, the watch lists the keys again and yields those that were changed or deleted. With `since`, it fails with
+   * status 410 instead. With `markSynced`, it yields `{ synced: true }` after the initial values and after each
+   * relisting.
    *
    * @example
    * cluster.watch<number>('visits').subscribe(({ value }) => console.log(value));
@@ -299,7 +308,8 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * An actor of a machine that the cluster runs (`actorum serve --actors`). Its first event creates it.
+   * Returns a handle to an actor of a machine that the cluster runs (`actorum serve --actors`). By default, the first
+   * event creates the actor.
    *
    * @example
    * const mine = connect<Actors>().actor('order', 'o-17'); // or cluster.actor<typeof order>('order', 'o-17')
@@ -324,7 +334,7 @@ export class Cluster<A extends Machines = Machines> {
   }
 
   /**
-   * The actors of a machine that match a filter. List them like `list`, count them, repair them, or delete them.
+   * Selects the actors of a type that match a filter, so that you can list, count, repair or delete them.
    *
    * @example
    * const unpaid = await cluster.actors<typeof order>('order', { state: 'open', olderThan: '2h' });
@@ -343,7 +353,7 @@ export class Cluster<A extends Machines = Machines> {
     return new ActorList(this.#connection, type, options);
   }
 
-  /** Ends all requests and watches. Later requests fail. */
+  /** Cancels all requests and watches. Later calls fail. */
   close(): void {
     this.#connection.close();
   }

@@ -5,12 +5,11 @@ import { type ConnectOptions, settingsOf } from './options.ts';
 import { inBrief } from './request-failed.ts';
 
 /**
- * Creates a client of a cluster that runs `actorum serve`. It needs only `fetch`, so it works in Node and in browsers.
+ * Creates a client for a cluster that runs `actorum serve`. It needs only `fetch`, so it works in Node and in browsers.
  *
- * - Each operation is repeated at other nodes until it succeeds or its deadline passes. Writes are applied once all the
- *   same.
- * - Reads see all earlier writes of this client, and never an older state than it has already seen, whichever nodes
- *   answer them.
+ * - Each operation is retried on other nodes until it succeeds or its deadline passes. Writes are still applied only
+ *   once.
+ * - Reads reflect all of this client's earlier writes and never go back in time, whichever node serves them.
  *
  * @example
  * const cluster = connect(['https://n1:7070', 'https://n2:7070', 'https://n3:7070']);

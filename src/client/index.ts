@@ -8,8 +8,15 @@
  * @module actorum/client
  */
 
-export type { BulkResult, CountGroup, Fields, ListItem } from '../protocol/actor-lists.ts';
 export type {
+  BulkResult,
+  CountGroup,
+  Fields,
+  ListItem,
+  Summary as ActorSummary,
+} from '../protocol/actor-lists.ts';
+export type {
+  AcceptsDefaultInput,
   CreateArguments,
   ExportedActor,
   IdOf,
@@ -17,6 +24,7 @@ export type {
   MachineOf,
   Machines,
   PersistedTimer,
+  SchemaPaths,
   StatePath,
 } from '../protocol/machine-types.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
@@ -53,7 +61,7 @@ export type {
   Store,
   Unsubscribable,
 } from './ref.ts';
-export type { FailureDetails } from './request-failed.ts';
+export type { FailureDetails, Refusal } from './request-failed.ts';
 export { type Issue, RequestFailed } from './request-failed.ts';
 export type { Siblings } from './siblings.ts';
 export type {

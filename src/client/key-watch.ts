@@ -19,17 +19,20 @@ import type { Demand } from './watch.ts';
 
 /** An initial value or a change. A deleted key has the value `undefined`. */
 export type WatchEntry<T> = Entry<T | undefined> & {
-  /** A watch of the same target with `{ since: cursor }` continues right after this entry. */
+  /** Pass this as `since` to resume watching the same target right after this entry. */
   readonly cursor: string;
 };
 
-/** Follows the initial values: the entries so far are the whole state at `index`. */
+/** Marks the end of the initial values: the entries so far are the complete state at `index`. */
 export type Synced = { readonly synced: true; readonly index: number; readonly cursor: string };
 
 export type KeyWatchOptions = {
-  /** Ends the watch. */
+  /** Cancels the watch. */
   readonly signal?: AbortSignal | undefined;
-  /** Continues after the entry with this `cursor`. A number is the index of a read or a write, whose later changes follow. */
+  /**
+   * Resumes after the entry with this `cursor`. You can also pass the index of a read or write, to get all later
+   * changes.
+   */
   readonly since?: string | number | undefined;
 };
 

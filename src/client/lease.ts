@@ -58,7 +58,7 @@ export class Lease {
   }
 
   /**
-   * Starts the TTL again.
+   * Renews the lease for another TTL.
    * @throws RequestFailed with status 404 if the lease has ended
    */
   async renew(options: CallOptions = {}): Promise<void> {
@@ -76,7 +76,7 @@ export class Lease {
     this.#trust(sentMs);
   }
 
-  /** Ends the lease, and deletes its keys. Succeeds also if it has ended before. */
+  /** Revokes the lease and deletes its keys. Succeeds even if the lease has already ended. */
   async revoke(options: CallOptions = {}): Promise<void> {
     checkOptionNames('revoke', options, CALL_OPTIONS);
     this.#end('was revoked');

@@ -9,20 +9,23 @@ import { type Comparison, transact } from './transaction.ts';
 import { AT_ONCE } from './watch.ts';
 
 export type LockOptions = {
-  /** How long the lock outlasts a holder that has crashed, in milliseconds: at least 2,000, and 10,000 by default. */
+  /** How long the lock stays held after its holder crashes, in milliseconds. Minimum: 2,000. Default: 10,000. */
   readonly ttlMs?: number | undefined;
-  /** Ends the wait, as in `AbortSignal.timeout(5000)`. It has no effect once the lock is held. */
+  /** Cancels the wait, for example with `AbortSignal.timeout(5000)`. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
 };
 
 export type Lock = {
-  /** The fencing token: higher for each later holder. Let other systems refuse a token below the highest they have seen. */
+  /**
+   * The fencing token, which increases with each holder. Other systems should refuse a token lower than one they have
+   * seen.
+   */
   readonly token: number;
   /** Aborted when the lock is released or lost, or shortly before it can expire. Pass it to the protected work. */
   readonly signal: AbortSignal;
   /** A comparison for `transaction` that holds only as long as this lock is held. */
   readonly isHeld: Comparison;
-  /** Hands the lock to the next client. If this fails, the lock ends after its TTL. */
+  /** Releases the lock to the next waiting client. If this fails, the lock expires after its TTL. */
   release(options?: CallOptions): Promise<void>;
 };
 

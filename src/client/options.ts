@@ -1,31 +1,33 @@
 import { inBrief } from './request-failed.ts';
 
 /**
- * Which state a read shows. `linearizable`: every write that any client got acknowledged before. `session`: at least
- * everything that this client has seen or written. Any node answers that alone, so it is faster, and also works without
- * a leader.
+ * The consistency level of a read.
+ *
+ * - `linearizable`: reflects every write that was acknowledged to any client before the read began.
+ * - `session`: reflects at least everything that this client has read or written. Any node can serve it locally, so it
+ *   is faster and works without a leader.
  */
 export type Consistency = 'linearizable' | 'session';
 
 export type ConnectOptions = {
   /** The bearer token of this client, for `--token-file` or an `authorize` hook. A function is called for each request. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined;
-  /** Further headers of each request. */
+  /** Additional headers to send with each request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** `include` lets a browser send its cookies to nodes of another origin. */
   readonly credentials?: 'include' | 'same-origin' | 'omit' | undefined;
   /** Whether concurrent calls share HTTP requests; true by default. */
   readonly batch?: boolean | undefined;
-  /** Which state reads show; `linearizable` by default. */
+  /** The consistency level of reads; `linearizable` by default. */
   readonly consistency?: Consistency | undefined;
   /**
-   * How long an operation may take with all its attempts, in milliseconds; 5000 by default. At most 30 minutes, because
-   * the cluster recognises repeated writes for an hour.
+   * The time limit for an operation including retries, in milliseconds; 5000 by default. The maximum is 30 minutes,
+   * because the cluster deduplicates retried writes for an hour.
    */
   readonly deadlineMs?: number | undefined;
-  /** How long the client waits for a node before it asks another one, in milliseconds; 1000 by default. */
+  /** How long to wait for a node before trying another one, in milliseconds; 1000 by default. */
   readonly timeoutMs?: number | undefined;
-  /** Continues the session of another client: its `index`. */
+  /** The `index` of another client, to continue its session. */
   readonly index?: number | undefined;
   /** Replaces the global `fetch`, for example to use a proxy or a certificate. */
   readonly fetch?: typeof fetch | undefined;

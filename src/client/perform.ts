@@ -9,17 +9,17 @@ import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
 
 export type CallOptions = {
-  /** Ends the operation early. It then fails with the reason of the signal as `cause`. */
+  /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
   readonly signal?: AbortSignal | undefined;
-  /** How long the operation may take with all its attempts; by default `deadlineMs` of the client. */
+  /** The time limit including retries, in milliseconds. Default: the client's `deadlineMs`. */
   readonly deadlineMs?: number | undefined;
 };
 
 export type ChangeOptions = CallOptions & {
   /**
-   * Of all calls with this text for the same actor or key, one is applied, and the others get its answer. Use the id of a
-   * webhook, or `self.id` in a promise. It has 1 to 255 characters, and lasts a day or `meta.idempotencyRetention`. A
-   * refused call does not use it up.
+   * Makes retries safe. Calls with the same idempotency key for the same actor or key are applied only once, and return
+   * the same result. Use a webhook's id, or `self.id` in a promise actor. It must have 1 to 255 characters, and is
+   * remembered for a day or for `meta.idempotencyRetention`. After a refusal, it can be reused.
    */
   readonly idempotencyKey?: string | undefined;
 };

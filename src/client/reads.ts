@@ -15,30 +15,30 @@ export type Entry<T> = {
    * Always 0 in the conflict store.
    */
   readonly index: number;
-  /** Only in the conflict store. Mode lww: the timestamp of the write, in seconds since 1970; `get` lacks it. */
+  /** Conflict store in `lww` mode only: the timestamp of the write, in seconds since 1970. Not returned by `get`. */
   readonly ts?: number;
-  /** Only in the conflict store. Mode vv: a `put` or `delete` with this context replaces the value. */
+  /** Conflict store in `vv` mode only: pass this context to `put` or `delete` to replace the value. */
   readonly context?: string;
 };
 
 export type ReadOptions = CallOptions & { readonly consistency?: Consistency | undefined };
 
 export type PageOptions = ReadOptions & {
-  /** Only what comes after this key or id, in the order of their UTF-8 bytes. */
+  /** Starts after this key or id, in UTF-8 byte order. */
   readonly after?: string | undefined;
-  /** The most items. */
+  /** The maximum number of items to return. */
   readonly limit?: number | undefined;
 };
 
 export type ListOptions = PageOptions & {
-  /** Only keys that begin with this text. */
+  /** Returns only keys with this prefix. */
   readonly prefix?: string | undefined;
 };
 
 export type WatchOptions = {
-  /** Ends the watch. */
+  /** Cancels the watch. */
   readonly signal?: AbortSignal | undefined;
-  /** Begins with the first change after this index, instead of the present state. */
+  /** Starts with the first change after this index, instead of the current state. */
   readonly since?: number | undefined;
 };
 

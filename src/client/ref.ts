@@ -13,7 +13,7 @@ import { LONGEST_DEADLINE_MS } from './options.ts';
 import type { CallOptions } from './perform.ts';
 import { ActorSnapshot } from './snapshots.ts';
 
-/** A snapshot of a ref. It has the type of the machine's own, so components for local actors take it, too. */
+/** A ref's snapshot. It has the machine's own snapshot type, so components written for local actors accept it. */
 export type RefSnapshot<M extends AnyStateMachine> = SnapshotFrom<M> &
   Pick<ActorSnapshot<M>, 'index' | 'emitted'> & {
     /** An operator has paused the actor. XState has no such status, so `status` stays `active`. */
@@ -27,9 +27,9 @@ export type RefusedEvent<M extends AnyStateMachine = AnyStateMachine> = {
 };
 
 export type ConnectionState = {
-  /** `reconnecting`: the snapshot may be out of date. `closed`: no further one comes. */
+  /** `reconnecting`: the snapshot may be stale. `closed`: there will be no more snapshots. */
   readonly status: 'connecting' | 'connected' | 'reconnecting' | 'closed';
-  /** The number of events without an answer. */
+  /** The number of events that are awaiting a response. */
   readonly pending: number;
 };
 
@@ -51,7 +51,7 @@ const detached = (subscription: Subscription): Unsubscribable => ({
   unsubscribe: () => subscription.unsubscribe(),
 });
 
-/** A value that changes. `useSelector` of @xstate/react reads it like an actor. */
+/** An observable value that works with `useSelector` from `@xstate/react`. */
 export class Store<T> {
   #value: T;
   readonly #changes = new Subject<T>();
@@ -72,7 +72,8 @@ export class Store<T> {
 }
 
 /**
- * An actor of the cluster as an actor ref of XState, for `useSelector`, `waitFor` and `toPromise`. Created by `actor.ref()`.
+ * An XState actor ref for a durable actor, for use with `useSelector`, `waitFor` and `toPromise`. Created by
+ * `actor.ref()`.
  *
  * @example
  * const ref = await connect().actor<typeof order>('order', 'o-17').ref();
@@ -86,7 +87,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   /** `type/id` */
   readonly sessionId: string;
   readonly src: string;
-  /** The system of the actor is in the cluster, so this one has no actors. */
+  /** Always empty, because the actor's real system runs in the cluster. */
   readonly system = { get: () => undefined, getAll: () => ({}) } as never as ActorRef<never, never>['system'];
   declare [Symbol.observable]: () => this;
   readonly #remote: Remote<M>;
@@ -119,17 +120,17 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     });
   }
 
-  /** The state of the connection, and the number of events on their way: `useSelector(ref.connection, (c) => c.status)`. */
+  /** The connection status and the number of events in flight: `useSelector(ref.connection, (c) => c.status)`. */
   get connection(): Pick<Store<ConnectionState>, 'getSnapshot' | 'subscribe'> {
     return this.#connection;
   }
 
-  /** The latest snapshot that has arrived. It stays the same object until the next one arrives. */
+  /** Returns the latest snapshot received. Its identity is stable until the next one arrives. */
   readonly getSnapshot = (): RefSnapshot<M> => this.#snapshot;
 
   /**
-   * Sends an event after all earlier ones of this actor object. The ref repeats it through an outage of up to 30 minutes,
-   * and the cluster applies it once. It never throws: `onRefused` reports failures.
+   * Sends an event, after all earlier events from the same handle. The ref retries for up to 30 minutes during an
+   * outage, and the cluster applies the event only once. It never throws; failures are reported to `onRefused`.
    */
   readonly send = (event: EventFromLogic<M>): void => {
     const count = (by: number) => this.#update({ pending: this.#connection.getSnapshot().pending + by });
@@ -139,9 +140,9 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   };
 
   /**
-   * Calls the observer with each later snapshot, and completes when the actor is done or deleted, or the ref is stopped.
-   * A snapshot with the status `error` goes to `error`, if the observer has that. The subscription lasts, because a
-   * repair can let the actor go on.
+   * Calls the observer with each new snapshot, and completes when the actor is done or deleted, or the ref is stopped.
+   * If the actor is suspended, the observer's `error` callback is called instead, if it has one. The subscription stays
+   * open, because the actor can be repaired.
    */
   readonly subscribe = (
     listener?: Listener<RefSnapshot<M>>,
@@ -161,17 +162,17 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     return detached(subscription);
   };
 
-  /** Calls a function with each event of this type that the actor or its invocations emit from now on; with `*`, for all types. */
+  /** Listens for events of this type that the actor or its invocations emit from now on. Use `*` for all event types. */
   readonly on: ActorRef<RefSnapshot<M>, EventFromLogic<M>, EmittedFrom<M>>['on'] = (type, handle) =>
     detached(
       this.#emitted.subscribe((event) => (type === '*' || event.type === type) && handle(event as never)),
     );
 
-  /** Calls a function for each event of `send` that fails. */
+  /** Registers a listener that is called whenever `send` fails. */
   readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable =>
     detached(this.#refusals.subscribe(handle));
 
-  /** A part of the snapshot, whose subscribers are called only when that part changes. */
+  /** Selects a part of the snapshot. Subscribers are notified only when that part changes. */
   select<T>(
     selector: (snapshot: RefSnapshot<M>) => T,
     isEqual: (a: T, b: T) => boolean = Object.is,
@@ -190,12 +191,12 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     return { get, subscribe };
   }
 
-  /** The actor runs already. */
+  /** Does nothing, because the actor is already running. */
   start(): this {
     return this;
   }
 
-  /** Stops following the actor. The actor itself goes on, and so do the events that are on their way. */
+  /** Stops tracking the actor. The actor keeps running, and events in flight are still delivered. */
   readonly stop = (): void => this.#close();
 
   /** The fields of the snapshot. Timers and children stay in the cluster. */

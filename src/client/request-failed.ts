@@ -1,9 +1,9 @@
 import { isRequestType } from '../../machines/durable/requests.ts';
 
-/** Why an actor does not take an event. */
+/** Why an actor refused an event. */
 export type Refusal = Partial<Pick<RequestFailed, 'value' | 'takes' | 'issues'>>;
 
-/** What a schema has found wrong with an event or an input, and where. */
+/** A schema validation error in an event or input, with its path. */
 export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
 
 /** The details of a failed operation. */
@@ -12,31 +12,31 @@ export type FailureDetails = Pick<
   'type' | 'key' | 'applied' | 'status' | 'node' | 'attempts'
 > & { readonly refusal?: Refusal | undefined; readonly isTransient?: boolean };
 
-/** An operation that failed. `applied` tells whether it may have happened all the same. */
+/** The error thrown by a failed operation. Check `applied` to see whether it may still have taken effect. */
 export class RequestFailed extends Error {
   override readonly name = 'RequestFailed';
-  /** The method of the client that has failed, such as `get` or `put`. */
+  /** The client method that failed, such as `get` or `put`. */
   readonly type: string;
-  /** The key, the prefix of several keys, or the type and the id of an actor: `order/o-17`. */
+  /** The key, the key prefix, or the actor's type and id, such as `order/o-17`. */
   readonly key: string;
   /**
-   * False: the operation did not happen, and never will. Reads change nothing, so this is always false for them.
-   * `unknown`: the operation may have happened, or may still happen.
+   * `false`: the operation was not applied, and never will be. This is always the case for reads. `'unknown'`: it may
+   * have been applied, or may be applied later.
    */
   readonly applied: false | 'unknown';
-  /** The HTTP status of the last answer, such as 412 if the key has changed; undefined without an answer. */
+  /** The HTTP status of the last response, such as 412 if the key has changed; undefined if there was no response. */
   readonly status: number | undefined;
-  /** The operation has ended while it was still being repeated. `status` may then be that of a proxy. */
+  /** True if the client was still retrying when the operation ended. `status` may then come from a proxy. */
   readonly isTransient: boolean;
-  /** The URL of the node that got the last attempt; undefined without one. */
+  /** The URL of the last node that was tried, if any. */
   readonly node: string | undefined;
   /** The number of attempts. */
   readonly attempts: number;
-  /** When an actor does not take an event: its state. */
+  /** If an actor refused an event: its current state value. */
   readonly value: unknown;
-  /** When an actor does not take an event: the types of events that it takes in its state. */
+  /** If an actor refused an event: the event types that its current state accepts. */
   readonly takes: readonly string[] | undefined;
-  /** When an event or an input does not fit its schema (status 400): what is wrong. */
+  /** The validation errors, if an event or input did not match its schema (status 400). */
   readonly issues: readonly Issue[] | undefined;
 
   /** @param reason why the last attempt failed */

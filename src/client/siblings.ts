@@ -3,14 +3,17 @@ import type { CallOptions } from './perform.ts';
 import { type ListOptions, pagesOf, pathOf, read } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 
-/** A key of the conflict store in mode vv, as one node has it. */
+/** One node's view of a key in the conflict store, in `vv` mode. */
 export type Siblings<T> = {
   readonly key: string;
   /** The values that no write has replaced. Empty if the key does not exist. */
   readonly values: readonly T[];
-  /** Whether there are several values. The writer of each had not seen the others. */
+  /** Whether there are several values that were written concurrently. */
   readonly conflict: boolean;
-  /** Opaque, and valid for this key at every node. A `put` or `delete` with it replaces exactly these values. */
+  /**
+   * An opaque causal context, valid for this key on every node. Pass it to `put` or `delete` to replace exactly these
+   * values.
+   */
   readonly context: string;
 };
 

@@ -21,24 +21,24 @@ export type SentSnapshot = Pick<ActorSnapshot<AnyStateMachine>, 'value' | 'conte
   readonly $types?: Types;
 };
 
-/** The state of an actor after an event. It has the names that snapshots of XState have. */
+/** An actor's state after an event. Its fields have the same names as in an XState snapshot. */
 export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
   readonly value: SnapshotFrom<M>['value'];
   readonly context: ContextFrom<M>;
   readonly status: ActorStatus;
   /** The output of the machine, when it is done. */
   readonly output: OutputFrom<M> | undefined;
-  /** What has failed, when the status is `error`. */
+  /** The error message, if the actor is suspended (status `error`). */
   readonly error: string | undefined;
-  /** What the actor has emitted with this event. */
+  /** The events that the actor emitted in this step. */
   readonly emitted: readonly EmittedFrom<M>[];
-  /** The index of the actor's latest event. Later events have higher ones. */
+  /** The index of the actor's latest step. It increases with each step. */
   readonly index: number;
   /** The tags of its active states. */
   readonly tags: ReadonlySet<string>;
   /** The `meta` of its active states, by their ids. */
   readonly meta: object;
-  /** The types of events that its state takes. A guard may still refuse some. */
+  /** The event types that the current state accepts. A guard may still refuse them. */
   readonly takes: readonly EventFrom<M>['type'][];
 
   constructor(sent: SentSnapshot) {
@@ -87,7 +87,7 @@ export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
     );
   }
 
-  /** Its fields, with the tags as a list. */
+  /** Returns the snapshot's fields as plain data, with the tags as an array. */
   toJSON(): object {
     return { ...this, tags: [...this.tags] };
   }
@@ -95,17 +95,17 @@ export class ActorSnapshot<M extends AnyStateMachine = AnyStateMachine> {
 
 /** A delayed event that has not fired yet. */
 export type PendingTimer = {
-  /** Names it for `fire`. */
+  /** Identifies the timer in a call to `fire`. */
   readonly key: string;
   /** The type of the event; null if it is not known. */
   readonly event: string | null;
-  /** In milliseconds since 1970. */
+  /** When the timer fires, in milliseconds since 1970. */
   readonly due: number;
-  /** The id of the child machine that has set it. */
+  /** The id of the child machine that set the timer. */
   readonly child?: string;
 };
 
-/** A promise, a callback or an observable that has not ended. Times are in milliseconds since 1970. */
+/** An invoked promise, callback or observable that has not finished. Times are in milliseconds since 1970. */
 export type OpenInvocation = {
   readonly id: string;
   readonly src: string;
@@ -114,20 +114,20 @@ export type OpenInvocation = {
   readonly key: string;
   readonly since: number;
   readonly ageMs: number;
-  /** How often it was started. */
+  /** The number of attempts so far. */
   readonly attempts: number;
-  /** It waits for a slot, or for the end of its back-off. */
+  /** Whether it is waiting for a concurrency slot or for its next retry. */
   readonly waiting: boolean;
-  /** The message of the latest attempt that has failed and is retried. */
+  /** The error message of the last failed attempt, if the invocation is being retried. */
   readonly error: string | null;
   readonly retryAt: number | null;
 };
 
-/** An event of another actor that is kept, because the receiver's code does not know it. */
+/** A dead letter: an event from another actor that was set aside because the receiver cannot handle it. */
 export type UndeliveredEvent = {
   /** The sender, as `type/id`. */
   readonly from: string;
-  /** In plain JSON. */
+  /** The event, as plain JSON. */
   readonly event: { readonly type: string; readonly [field: string]: unknown };
 };
 
@@ -137,18 +137,18 @@ export type SentExplanation = Pick<ExplainedSnapshot, 'version' | 'since' | 'tim
     readonly error: { readonly message: string; readonly stack: string | null } | null;
   };
 
-/** A snapshot with all that explains why the actor is in its state. */
+/** A snapshot with diagnostic details: timers, invocations, dead letters and the error's stack trace. */
 export class ExplainedSnapshot<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
   /** The `version` of its machine; null without one. */
   readonly version: string | null;
-  /** When it got its state value, in milliseconds since 1970; null if that is not known. */
+  /** When the actor entered its current state, in milliseconds since 1970; null if unknown. */
   readonly since: number | null;
   readonly timers: readonly PendingTimer[];
   readonly invocations: readonly OpenInvocation[];
-  /** The oldest 1,000 of the undelivered events, or fewer if they are large. `undeliveredCount` counts all. */
+  /** The oldest 1,000 dead letters, or fewer if they are large. `undeliveredCount` is the total. */
   readonly undelivered: readonly UndeliveredEvent[];
   readonly undeliveredCount: number;
-  /** The stack of `error`, if your code has thrown it. */
+  /** The stack trace of `error`, if your code threw it. */
   readonly stack: string | undefined;
 
   constructor(sent: SentSnapshot & SentExplanation) {
@@ -169,19 +169,19 @@ export type SentCause = Pick<HistoryStep, 'time' | 'cause' | 'event'> &
 
 /** A step in the history of an actor: its cause, and the snapshot after it. */
 export class HistoryStep<M extends AnyStateMachine = AnyStateMachine> extends ActorSnapshot<M> {
-  /** In milliseconds since 1970. */
+  /** When the step ran, in milliseconds since 1970. */
   readonly time: number;
   readonly cause: 'create' | 'send' | 'message' | 'timer' | 'invocation' | 'recover' | 'suspend' | Repair;
   /** The sender of a `message`, as `type/id`. */
   readonly from: string | undefined;
-  /** The state did not take the event of this `message`. */
+  /** True if the actor's state did not accept the event in this `message`. */
   readonly ignored: boolean;
   /** True if the step has shared its save with the next one. Its `context` is then still the previous one. */
   readonly deferred: boolean;
   readonly event:
     | EventFrom<M>
     | { readonly type: `xstate.${string}` | `actorum.${string}`; readonly [field: string]: unknown };
-  /** The history no longer has the step before this one. */
+  /** True if the previous step is no longer in the history. */
   readonly followsGap: boolean;
 
   constructor(sent: SentSnapshot & SentCause, followsGap: boolean) {

@@ -34,9 +34,9 @@ export type Transaction = {
 export type StoredEntry<T> = Entry<T> & {
   /** The index of the write that created the key. */
   readonly created: number;
-  /** The number of writes since then, from 1. */
+  /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
-  /** The id of the lease whose end deletes the key. */
+  /** The id of the lease that the key is attached to. */
   readonly lease: string | null;
 };
 
@@ -49,7 +49,7 @@ export type TransactionResult<T = unknown> = {
     readonly count?: number;
     readonly deleted?: number;
   }[];
-  /** The index of all its writes, or at which it has read. */
+  /** The index at which the transaction's reads and writes took effect. */
   readonly index: number;
 };
 

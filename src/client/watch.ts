@@ -20,8 +20,8 @@ export type Demand = Observable<unknown>;
 export const AT_ONCE: Demand = of(null);
 
 /**
- * A sequence of values over time. It is an RxJS observable and also an async iterable. Each subscription and each loop
- * begins with the first `subscribe` or `next` and ends with `unsubscribe` or `break`.
+ * A stream of values that is both an RxJS observable and an async iterable. Each subscription or loop starts its own
+ * stream, which ends with `unsubscribe` or `break`.
  */
 export class Watch<T> extends Observable<T> implements AsyncIterable<T> {
   readonly #start: (demand: Demand) => Observable<T>;
@@ -40,7 +40,7 @@ export class Watch<T> extends Observable<T> implements AsyncIterable<T> {
     return subscription;
   }
 
-  /** The loop sets the pace: the next value is read from the network when the loop asks for it. */
+  /** Iterates with backpressure: the next value is read from the network only when the loop asks for it. */
   [Symbol.asyncIterator](): AsyncIterableIterator<T> {
     const isWaiting = new BehaviorSubject(false);
     const left = new Subject<void>();

@@ -3,6 +3,7 @@ import { wallMs } from './clock.ts';
 
 /** The levels of log messages. The log goes to stderr, because stdout belongs to the protocol. */
 export const LOG_LEVELS = ['silent', 'error', 'warn', 'info', 'debug'] as const;
+/** @useDeclaredType */
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
 /** Details for programs that read the log. Only the format `json` has them. */
@@ -14,6 +15,7 @@ export type Logger = {
 };
 
 export const LOG_FORMATS = ['text', 'json'] as const;
+/** @useDeclaredType */
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
 /** Creates a logger that writes one line for each message of `level` and above, before the call returns. */

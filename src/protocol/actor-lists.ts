@@ -34,11 +34,11 @@ export type Fields = { readonly [name: string]: string | number | boolean | null
 export type Summary<Value = Json> = {
   readonly value: Value;
   readonly status: ActorStatus;
-  /** The `version` of the machine that has stored it; null without one. */
+  /** The `version` of the machine that last saved the actor; null if it has none. */
   readonly version: string | null;
-  /** When it got its state value, in milliseconds since 1970; null if that is not known. */
+  /** When the actor entered its current state, in milliseconds since 1970; null if unknown. */
   readonly since: number | null;
-  /** Present if it is active, and retries an invocation that has failed. */
+  /** Present if the actor is active and is retrying a failed invocation. */
   readonly retrying?: true;
 };
 
@@ -55,6 +55,6 @@ export type BulkResult = {
   readonly changed: number;
   /** Only from `migrate`: the number of actors that needed no migration. */
   readonly current?: number;
-  /** The actors that stay as they were, each with the reason. */
+  /** The actors that could not be changed, each with the reason. */
   readonly refused: readonly { readonly id: string; readonly text: string }[];
 };

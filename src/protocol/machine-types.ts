@@ -24,36 +24,38 @@ export type MachineOf<A, T extends keyof A> = Extract<
   AnyStateMachine
 >;
 
-/** The `id` of a machine; any string if its type does not show one. */
+/** The `id` of a machine, or `string` if it cannot be inferred. */
 export type IdOf<M extends AnyStateMachine> = M extends unknown
   ? StateSchemaFrom<M> extends { readonly id: infer Id extends string }
     ? Id
     : string
   : never;
 
-/** The states of a machine, such as `paid` or `shipping.packed`; any string if its type does not show them. */
+/** The state paths of a machine, such as `paid` or `shipping.packed`, or `string` if they cannot be inferred. */
 export type StatePath<M extends AnyStateMachine> =
   unknown extends StateSchemaFrom<M>
     ? string
-    : [PathsIn<StateSchemaFrom<M>>] extends [never]
+    : [SchemaPaths<StateSchemaFrom<M>>] extends [never]
       ? string
-      : PathsIn<StateSchemaFrom<M>>;
+      : SchemaPaths<StateSchemaFrom<M>>;
 
-type PathsIn<Schema> = Schema extends { readonly states: infer States }
+/** The dotted paths of all states in an XState state schema. */
+export type SchemaPaths<Schema> = Schema extends { readonly states: infer States }
   ? {
       [Name in keyof States & (string | number)]: string extends Name
         ? string
-        : `${Name}` | `${Name}.${PathsIn<States[Name]>}`;
+        : `${Name}` | `${Name}.${SchemaPaths<States[Name]>}`;
     }[keyof States & (string | number)]
   : never;
 
-/** The last argument of `create`. It needs an `input`, unless the default `{ id }` fits the machine. */
+/** The last argument of `create`. `input` is required unless the machine accepts the default, `{ id }`. */
 export type CreateArguments<M extends AnyStateMachine, Options> =
-  true extends FitsDefault<InputFrom<M>>
+  true extends AcceptsDefaultInput<InputFrom<M>>
     ? [options?: Options & ({ readonly input?: InputFrom<M> } | ImportedActor)]
     : [options: Options & ({ readonly input: InputFrom<M> } | ImportedActor)];
 
-type FitsDefault<Input> = undefined extends Input
+/** Whether a machine with this input type can be created without an explicit input. */
+export type AcceptsDefaultInput<Input> = undefined extends Input
   ? true
   : { id: string } extends Input
     ? true
@@ -62,7 +64,7 @@ type FitsDefault<Input> = undefined extends Input
       : false;
 
 /**
- * The `system` of an action, with the events that each actor type takes.
+ * A type for an action's `system` that knows which events each actor type accepts.
  *
  * @example
  * sendTo(({ system }: { system: System<Actors> }) => system.get('stock/apples'), { type: 'TAKE', count: 2 })
@@ -73,7 +75,7 @@ export type System<A> = {
   ): ActorRef<Snapshot<unknown>, EventFromLogic<MachineOf<A, T>>>;
 };
 
-/** A pending timer. XState's persisted snapshots have none. */
+/** A pending timer. XState's persisted snapshots do not include timers. */
 export type PersistedTimer = {
   /** The event of an `after`, such as `xstate.after.5000.order.unpaid`, or that of a delayed `raise` or `sendTo`. */
   readonly event: string | AnyEventObject;
@@ -81,23 +83,23 @@ export type PersistedTimer = {
   readonly due: number | null;
   /** The id by which the machine cancels the timer. */
   readonly id?: string;
-  /** The ids that lead from the root to the child that has set the timer. */
+  /** The path of ids from the root actor to the child that set the timer. */
   readonly child?: readonly string[];
   /** The receiver of a delayed `sendTo`, as a persisted ref. */
   readonly to?: { readonly xstate$$type: 1; readonly id: string };
 };
 
-/** An actor in XState's terms. `createActor(machine, { snapshot })` restores it without its timers. */
+/** An actor exported in XState's format. `createActor(machine, { snapshot })` restores it without its timers. */
 export type ExportedActor = {
   readonly snapshot: Snapshot<unknown>;
   readonly timers: readonly PersistedTimer[];
 };
 
-/** The state with which `create` continues an actor that has run elsewhere. No entry action runs. */
+/** The state from which `create` imports an actor that was running elsewhere. Entry actions do not run. */
 export type ImportedActor = {
   /** The result of XState's `getPersistedSnapshot()`. */
   readonly snapshot: object;
-  /** An active `after` that is not listed starts its whole delay now. */
+  /** The pending timers. An active `after` that is not listed restarts with its full delay. */
   readonly timers?: readonly PersistedTimer[] | undefined;
   /** Whether open promises run again, or are rejected with an `ImportError`. Required if the snapshot has any. */
   readonly promises?: 'restart' | 'fail' | undefined;

@@ -52,6 +52,7 @@ export class ActorCallFailed extends Error {
   /** The validation errors, if the event or input did not match its schema. */
   readonly issues?: readonly Issue[];
 
+  /** @internal */
   constructor(error: Pick<HttpError, 'message' | 'status' | 'code' | 'applied' | 'details'>) {
     super(error.message);
     this.status = error.status;

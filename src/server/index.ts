@@ -42,7 +42,9 @@ export type { PostgresPool } from '../stores/postgres/pool.ts';
 export type { Repair } from './embedded-node.ts';
 export { ActorCallFailed, type CallOptions } from './embedded-node.ts';
 export type {
+  AccessAction,
   AccessRequest,
+  AccessTarget,
   AnyAccessRequest,
   Authorize,
   AuthorizedSnapshot,

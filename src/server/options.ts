@@ -76,11 +76,11 @@ export type NodeOptions = {
   readonly actors?: Machines | ModulePath | readonly ModulePath[] | undefined;
   /** The listen address of the HTTP API. Port 0 picks any free port. Default: `127.0.0.1:7070`. */
   readonly http?: string | undefined;
-  /** Also serves the keys by etcd's v3 protocol at this address, such as `127.0.0.1:2379`. See docs/etcd.md. */
+  /** Also serves the keys over the etcd v3 protocol at this address, such as `127.0.0.1:2379`. See docs/etcd.md. */
   readonly etcd?: string | undefined;
   /**
-   * The path of a PEM file. Clients of `etcd` need a certificate of this CA, and may then read and write all keys. It
-   * needs `tls`. Default: `tls.ca`, unless there is a `tokenFile`.
+   * The path of a CA certificate in PEM format. etcd clients must present a certificate signed by it, and may then read
+   * and write all keys. Requires `tls`. Default: `tls.ca`, unless there is a `tokenFile`.
    */
   readonly etcdClientCa?: string | undefined;
   /**

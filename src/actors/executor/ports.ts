@@ -25,7 +25,7 @@ export type RunnerHost = {
   send(reports: readonly Report[]): void;
 };
 
-/** Says where an error has happened. */
+/** Where an error occurred. */
 export type ErrorOrigin = {
   /** The type of the actor. */
   readonly type: string;

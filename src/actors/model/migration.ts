@@ -5,7 +5,10 @@ import { UsageError } from '../../util/usage.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 
-/** An alias of `any`. As the default type argument, it avoids a circular reference to the machine being defined. */
+/**
+ * An alias of `any`. As the default type argument, it avoids a circular reference to the machine being defined.
+ * @inline
+ */
 type Unchecked = MachineContext[string];
 
 /**
@@ -75,7 +78,7 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
     ) {
       const allowed =
         'it takes a function, or functions by the earlier versions that they read: { 1: …, 2: … }';
-      throw new UsageError(`meta.migrate of ${id} does not fit its ${formatVersion(version)}`, allowed);
+      throw new UsageError(`meta.migrate of ${id} does not match its ${formatVersion(version)}`, allowed);
     }
     return steps.map(([from, one], at) => {
       const to = steps[at + 1]?.[0] ?? version;

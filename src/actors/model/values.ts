@@ -10,6 +10,7 @@ import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.t
 
 export { plainText };
 
+/** @inline */
 type Class = abstract new (...args: never[]) => object;
 type Fields = { [name: string]: unknown };
 

@@ -319,7 +319,7 @@ class Loader implements StoredChildren {
         this.#loadMachine(actor, logic, { ...record, declared }, data as Snapshot);
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
-      if (!hasEnded) throw new Error(`its child "${record.id}" does not fit: ${(error as Error).message}`);
+      if (!hasEnded) throw new Error(`its child "${record.id}" is incompatible: ${(error as Error).message}`);
       // The child has terminated and will never run again. Give it a stub logic that only preserves its snapshot.
       const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
       live.children.set(record.key, { actor, logic: remains, record });

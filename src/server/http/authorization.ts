@@ -26,7 +26,10 @@ export type AuthorizedSnapshot = {
   readonly context: AnyEventObject['context'];
 };
 
-/** The conditions of a list request. Maps each index name to the value of its `where.NAME` query parameter. */
+/**
+ * The conditions of a list request. Maps each index name to the value of its `where.NAME` query parameter.
+ * @inline
+ */
 type Where = { readonly [name: string]: string };
 
 /** An action that a client requests, and its target, for the `authorize` hook. Events and inputs are encoded. */
@@ -48,9 +51,11 @@ export type Question =
  */
 export type AccessRequest<A extends Machines = Machines> = string extends keyof A
   ? AnyAccessRequest
-  : Omit<AnyAccessRequest, keyof Target<A, keyof A>> & ({ [T in keyof A]: Target<A, T> }[keyof A] | NoTarget);
+  : Omit<AnyAccessRequest, keyof AccessTarget<A, keyof A>> &
+      ({ [T in keyof A]: AccessTarget<A, T> }[keyof A] | NoTarget);
 
-type Target<A, T extends keyof A> = {
+/** The fields of an `AccessRequest` that targets an actor of type `T`. */
+export type AccessTarget<A, T extends keyof A> = {
   readonly type: T & string;
   readonly event?: EventFromLogic<MachineOf<A, T>>;
   readonly input?: InputFrom<MachineOf<A, T>>;
@@ -64,6 +69,7 @@ type Target<A, T extends keyof A> = {
   >;
 };
 
+/** @inline */
 type NoTarget = {
   readonly type?: never;
   readonly event?: never;
@@ -71,8 +77,15 @@ type NoTarget = {
   snapshot(): Promise<undefined>;
 };
 
+/**
+ * The actions that the `authorize` hook can allow or deny.
+ * @useDeclaredType
+ */
+export type AccessAction = Question['action'];
+
+/** An `AccessRequest` for machines whose types are not known. */
 export type AnyAccessRequest = {
-  readonly action: Question['action'];
+  readonly action: AccessAction;
   /** The actor type that the request targets, such as `order`. */
   readonly type?: string;
   readonly id?: string;

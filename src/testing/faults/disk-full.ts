@@ -4,7 +4,7 @@ import type { Fault } from './fault.ts';
 export const diskFull: Fault<null> = {
   name: 'disk-full',
   colour: '#1f7a5c',
-  help: 'a disk has no room left for a while',
+  help: 'a disk is temporarily full',
   parameter: null,
   needsSimulator: true,
   perSecond: 0.1,

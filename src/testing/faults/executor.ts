@@ -7,7 +7,7 @@ export const executorHangs: Fault<null> = {
   ...SHARED,
   name: 'executor-hangs',
   colour: '#8a6d1f',
-  help: "the process that runs the leader's machines stops answering (--actors)",
+  help: "the process that runs the leader's machines becomes unresponsive (--actors)",
   perSecond: 0.3,
   drawn: { share: 0.4, as: ['@0.2', '@0.6'] },
   inject({ draw }) {

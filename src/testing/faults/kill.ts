@@ -1,7 +1,7 @@
 import type { Fault, FaultyCluster, FaultyNode, InjectedFault, WriteOutcome } from './fault.ts';
 
 /** The explanation of `torn` in the help. */
-export const TORN = 'a part of an unfinished write stays on the disk';
+export const TORN = 'an unfinished write is partially persisted';
 
 /** A node crashes, and restarts from its disk. */
 export const kill: Fault<'leader' | 'torn' | null> = {

@@ -8,15 +8,15 @@ import { type Operation, operations } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
 import { outcomesOf } from './survival.ts';
 
-/** A small group of operations that violates a guarantee, for the text and the pictures of a report. */
+/** A small set of operations that together violate a guarantee, as shown in a report. */
 export type Contradiction = {
   /** The violation in one line. */
   readonly title: string;
-  /** A full description for people, on several lines. */
+  /** A multi-line, human-readable description. */
   readonly text: string;
   /** In the order of their invocations, or in that of `cycle`. */
   readonly operations: readonly Operation[];
-  /** The operations that are impossible after the others; empty if it is none in particular. */
+  /** The operations that are impossible given the others; empty if none can be singled out. */
   readonly culprits: readonly Operation[];
   /** The name of the anomaly, if it has one. */
   readonly type?: string;
@@ -29,7 +29,7 @@ export type Contradiction = {
 /** The most contradictions of each kind. */
 const MOST = 5;
 
-/** The violations that the checkers of registers, sessions and indices have found, the first few of each kind. */
+/** Returns the first few violations of each kind that the register, session and index checkers found. */
 export function contradictionsIn(
   linearizability: LinearizabilityResult | null,
   sessions: SessionsResult | null,

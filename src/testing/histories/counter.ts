@@ -3,7 +3,7 @@ import { show } from './json.ts';
 import { type Operation, operations, placeOf } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
-/** The integers from `least` to `most`, both included. */
+/** The integers from `least` to `most`, inclusive. */
 export type Range = [least: number, most: number];
 
 export type CounterResult = CheckResult & {

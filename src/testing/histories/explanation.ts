@@ -6,15 +6,15 @@ import { shrink } from './shrink.ts';
 
 /** Why a register's history is not linearizable. */
 export type Violation = {
-  /** The operations of which one must take effect next, although none can. */
+  /** The candidates for the next operation, none of which can take effect. */
   readonly stuck: readonly Operation[];
   /** The smallest set of contradictory operations found. The other operations do not matter. */
   readonly core: readonly Operation[];
   /** The core in one sentence, without a full stop. */
   readonly title: string;
-  /** The operation of the core that is impossible after the others; null when it is none in particular. */
+  /** The operation in `core` that is impossible given the others; null if none can be singled out. */
   readonly culprit: Operation | null;
-  /** All of this as text, on several lines. */
+  /** A multi-line, human-readable description. */
   readonly text: string;
 };
 

@@ -37,7 +37,7 @@ export type HistoryEvent = {
   readonly createIfNotExists?: true;
   /** The node that got the request. */
   readonly node?: string;
-  /** On fail and info: the reason. Two values of it mark a failed cas as an observation, as described above. */
+  /** On fail and info: the reason. `KEY_DOES_NOT_EXIST` and `PRECONDITION_FAILED` mark a failed cas as an observation. */
   readonly error?: string;
   /**
    * The session of the client, on the invocation; a completion may repeat it. A session continues after an `info`,
@@ -63,6 +63,7 @@ export type HistoryEvent = {
 };
 
 export const EVENT_TYPES = ['invoke', 'ok', 'fail', 'info'] as const;
+/** @useDeclaredType */
 export type EventType = (typeof EVENT_TYPES)[number];
 
 /** The `error` of a read or cas that found no key (Maelstrom's error 20). */

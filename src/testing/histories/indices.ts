@@ -9,19 +9,19 @@ import type { Version } from './versions.ts';
 export type IndexViolation = {
   /** The first few of the contradictory operations. */
   readonly operations: readonly Operation[];
-  /** A full description for people, on several lines. */
+  /** A multi-line, human-readable description. */
   readonly text: string;
 };
 
 export type IndicesResult = {
   /** illegal when an index is wrong; unknown when no reply has an index; otherwise ok. */
   readonly verdict: Verdict;
-  /** One line. */
+  /** The reason for the verdict, in one line. */
   readonly reason: string;
   /** The number of operations whose reply has an index. */
   readonly checked: number;
   readonly violationCount: number;
-  /** The first few. `violationCount` counts all. */
+  /** The first few violations. `violationCount` is the total. */
   readonly violations: readonly IndexViolation[];
 };
 

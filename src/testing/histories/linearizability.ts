@@ -6,18 +6,18 @@ import { initialStep, isEnabled, type Step, stepOf } from './register.ts';
 import { type SearchResult, search, type Verdict } from './search.ts';
 
 export type LinearizabilityOptions = {
-  /** The most configurations to explore for one register; 1,000,000 by default (about 100 MB). */
+  /** The maximum number of configurations to explore per register; 1,000,000 by default (about 100 MB). */
   readonly maxStatesPerKey?: number;
-  /** The most configurations to explore in total; 10,000,000 by default. */
+  /** The maximum number of configurations to explore in total; 10,000,000 by default. */
   readonly maxStates?: number;
   /**
    * Called before each register, and after about every thousand configurations. If it returns true, the check ends
    * with the results so far. Use it for a time limit. Without it, the result depends only on the history.
    */
   readonly cancelled?: () => boolean;
-  /** Whether a refused cas may have either error, for a missing key as for another value; false by default. */
+  /** Whether to treat the two cas errors (missing key and wrong value) as interchangeable; false by default. */
   readonly ignoresCasCodes?: boolean;
-  /** The value of each register before its first operation. By default, a register does not exist then. */
+  /** The initial value of each register. By default, registers start out absent. */
   readonly initialValue?: Json | undefined;
 };
 

@@ -5,9 +5,9 @@ import type { Verdict } from './search.ts';
 /** An anomaly with the operations that show it. Its `type` is a name such as `lost-write` or `G1c`. */
 export type Problem = Contradiction & { readonly type: string };
 
-/** What the checkers of ids, sets, counters, logs and transactions have in common. */
+/** The result fields shared by the id, set, counter, log and transaction checkers. */
 export type CheckResult = {
-  /** `unknown`: the history shows too little for a verdict. */
+  /** `unknown` means that the history has too little information for a verdict. */
   readonly verdict: Verdict;
   /** How often each type of anomaly was found. */
   readonly counts: { readonly [type: string]: number };

@@ -19,7 +19,7 @@ export type SessionViolation = {
   readonly session: string;
   /** The earlier operation of the session, and the one that violates the guarantee. */
   readonly operations: readonly [Operation, Operation];
-  /** A full description for people, on several lines. */
+  /** A multi-line, human-readable description. */
   readonly text: string;
 };
 
@@ -33,12 +33,12 @@ export type GuaranteeResult = {
 export type SessionsResult = {
   /** illegal when a guarantee is violated; unknown when there was nothing to check; otherwise ok. */
   readonly verdict: Verdict;
-  /** One line. */
+  /** The reason for the verdict, in one line. */
   readonly reason: string;
   /** The number of sessions. */
   readonly sessions: number;
   readonly guarantees: { readonly [guarantee in Guarantee]: GuaranteeResult };
-  /** The first few, in the order of the operations' completions. `guarantees` counts all. */
+  /** The first few violations, in completion order. `guarantees` has the totals. */
   readonly violations: readonly SessionViolation[];
 };
 

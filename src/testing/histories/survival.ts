@@ -13,7 +13,7 @@ import type { Verdict } from './search.ts';
 export type SurvivalResult = {
   /** illegal when a guarantee of the mode is violated; unknown when a key was not read at the end; otherwise ok. */
   readonly verdict: Verdict;
-  /** One line. */
+  /** The reason for the verdict, in one line. */
   readonly reason: string;
   /** The number of acknowledged writes to keys that were read at the end. It is the sum of the next four numbers. */
   readonly acknowledged: number;

@@ -4,7 +4,7 @@ import { type Operation, operations } from './operations.ts';
 import { type CheckResult, contradiction, Problems } from './problems.ts';
 
 export type UniqueIdsResult = CheckResult & {
-  /** The number of different ids. */
+  /** The number of distinct ids. */
   readonly ids: number;
 };
 

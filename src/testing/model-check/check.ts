@@ -5,11 +5,11 @@ import { Search } from './search.ts';
 
 /** The result of a check. */
 export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
-  /** `unknown`: the search was cut off before its end, and found no violation until then. */
+  /** `unknown` means that the search stopped early without finding a violation. */
   readonly verdict: 'holds' | 'violated' | 'unknown';
   /** Whether every reachable state was explored. */
   readonly complete: boolean;
-  /** The property that does not hold, or the error of an actor; null if all is well. */
+  /** The violated property, or the error that an actor threw; null if there is neither. */
   readonly property: string | null;
   /** The shortest trace to the violation. Null without one, and for a property that held in no state. */
   readonly violation: Violation<L, S, E> | null;
@@ -21,7 +21,7 @@ export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
 const MAX_GRAPH = 1_000_000;
 
 /**
- * Explores every state that a system can reach, whatever order its messages, timeouts and crashes come in.
+ * Explores every state that a system can reach, under every ordering of messages, timeouts and crashes.
  *
  * @param model made by `scenario`, or a built-in protocol
  */

@@ -4,13 +4,18 @@ export { always, type Claim, eventually, sometimes, type UnderWay } from '../sce
 export type { ReplayOptions } from '../scenario/replay-history.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
 export type {
+  Actors as ScenarioActors,
   Events as ScenarioEvents,
   Past,
   Property as ScenarioProperty,
+  Role,
+  RoleMachine,
   Roles,
   ScenarioOptions,
 } from '../scenario/scenario.ts';
+export type { Observed as ObservedActor, World as ScenarioWorld } from '../scenario/world.ts';
 export { type CheckResult, check } from './check.ts';
+export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, World } from './model.ts';
 export type { Limit as ProtocolLimit } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';

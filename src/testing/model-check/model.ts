@@ -19,7 +19,7 @@ export type Sent<E> = { readonly to: string; readonly event: E };
 export type ExternalEvent<E, S> = Sent<E> & {
   /** The shared state after it. */
   readonly shared: S;
-  /** For `eventually`: whether the event comes some time, if it stays possible. Default: no. */
+  /** For `eventually`: whether the event must eventually occur if it stays enabled (weak fairness). Default: false. */
   readonly isCertain?: boolean;
 };
 
@@ -33,12 +33,12 @@ export type ExternalEvent<E, S> = Sent<E> & {
  */
 export type Model<L = unknown, E = unknown, S = unknown> = {
   readonly actors: readonly string[];
-  /** Exchanges of names after which the system behaves the same; the first one exchanges nothing. See `symmetries`. */
+  /** The permutations of actor names under which the system behaves the same. The first is the identity. */
   readonly symmetries: readonly Names[];
   /** The actor's first state, with the messages that it sends at once. */
   start(actor: string): Outcome<L, E>;
   readonly shared: S;
-  /** What an event can lead to: no outcome if it cannot happen now, several if chance decides. */
+  /** Returns the possible outcomes of an event: none if it is not enabled, and several if it is nondeterministic. */
   step(actor: string, local: L, event: E): readonly Outcome<L, E>[];
   /** Events that the actor may get at any time without a message, such as timeouts. */
   timeouts(actor: string, local: L): readonly E[];
@@ -46,23 +46,26 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   record(shared: S, actor: string, note: unknown): S;
   /** The data that decides how the actor behaves. Equal data means equal states. Lists of names must not depend on the names' order. */
   view(local: L): unknown;
-  /** The state of an actor in a few words, for people who read a trace. */
+  /** Describes an actor's state briefly, for traces. */
   show(local: L): string;
   /** Whether the network may deliver the message any number of times. */
   isRepeatable(event: E): boolean;
   /**
-   * What is left of a message that its receiver has just answered without changing: an event that has the same effect in this
-   * state and all later ones, apart from answers that were given already; null for none. Fewer different messages mean fewer
-   * states. Default: the message itself.
+   * Simplifies a message that its receiver has just responded to without changing state. Returns an event with the same
+   * effect in this state and all later ones, apart from responses already sent, or null if no effect remains. This
+   * reduces the number of states. Default: the message itself.
    */
   remainder?(local: L, event: E): E | null;
   /** Whether the message can never have an effect again at an actor in this state or a later one. */
   isDead?(local: L, event: E): boolean;
   readonly properties: readonly Property<L, S, E>[];
-  /** What `step` checks besides the properties, and the limits of a run, in words. */
+  /** Descriptions of the checks built into `step`, and of the bounds on a run. */
   readonly builtIn?: readonly string[];
   readonly bounds?: string;
-  /** For a model whose only actor consists of several machines: these, for traces. Its events are then `Sent` to one of them. */
+  /**
+   * If the model's only actor consists of several machines, returns them for traces. Each event is then `Sent` to one
+   * of them.
+   */
   split?(local: L): { readonly [name: string]: { readonly snapshot: unknown } };
 };
 
@@ -70,14 +73,16 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
 export type World<L, S, E> = {
   readonly actors: { readonly [name: string]: L };
   readonly shared: S;
-  /** The messages that are under way. */
+  /** The messages in flight. */
   readonly messages: readonly Sent<E>[];
 };
 
 /**
- * A property of the system. `always`: holds in every reachable state. `sometimes`: holds in at least one, otherwise the search has
- * not explored what it should. `eventually`: every run reaches a state in which it holds, if no actor and no message has to
- * wait for ever.
+ * A property of the system.
+ *
+ * - `always`: holds in every reachable state.
+ * - `sometimes`: holds in at least one state, which shows that the search reached the cases of interest.
+ * - `eventually`: every fair run reaches a state in which it holds. A run is fair if no actor or message waits forever.
  */
 export type Property<L = unknown, S = unknown, E = unknown> = {
   readonly kind: 'always' | 'sometimes' | 'eventually';

@@ -12,11 +12,10 @@ type State<L, E, S> = {
 };
 
 /**
- * Repeats a trace that `check` has found, as a regression test: it fails as long as the system still takes these steps and then breaks
- * a property.
+ * Replays a trace that `check` found, for use as a regression test.
  *
- * @returns the property that does not hold, or the error of an actor; null if all hold, or if the system does not take the steps
- *   any more
+ * @returns the violated property, or the error that an actor threw; null if all properties hold, or if the system can
+ * no longer take these steps
  */
 export function replay<L, E, S>(model: Model<L, E, S>, steps: readonly ReplayStep[]): string | null {
   const always = model.properties.filter(({ kind }) => kind === 'always');

@@ -2,28 +2,31 @@ import type { Barrier } from './barrier.ts';
 import type { World } from './model.ts';
 import type { States } from './states.ts';
 
-/** What a search needs, and what it finds. */
+/** The options of `check`. */
 
 export type SearchOptions = {
   readonly maxStates?: number;
-  /** Called now and then, with the search so far. The search is cut off when it returns true. */
+  /** Called periodically during the search. Return true to stop it. */
   readonly onProgress?: (progress: Progress) => boolean;
-  /** Whether actors may swap names (`Model.symmetries`). Default: yes. */
+  /** Whether to use symmetry reduction (`Model.symmetries`). Default: true. */
   readonly symmetry?: boolean;
-  /** Whether independent steps are taken in one order only. Default: yes. */
+  /** Whether to use partial-order reduction, which explores independent steps in only one order. Default: true. */
   readonly partialOrder?: boolean;
-  /** Joins other threads: see `barrier.ts`. Called when there is enough to do for several. */
+  /**
+   * Joins other threads once there is enough work to share. See `barrier.ts`.
+   * @internal
+   */
   readonly barrier?: ((states: States) => Barrier) | undefined;
 };
 
 export type Progress = {
-  /** Different states so far. */
+  /** The number of distinct states found. */
   readonly states: number;
-  /** Steps that were taken, including those to known states. */
+  /** The number of steps taken, including those that led to known states. */
   readonly steps: number;
-  /** The length of the longest of all shortest traces. */
+  /** The depth of the breadth-first search. */
   readonly depth: number;
-  /** States whose steps were not taken yet. */
+  /** The number of states still to be explored. */
   readonly open: number;
   readonly bytes: number;
 };
@@ -41,7 +44,7 @@ export type Violation<L = unknown, S = unknown, E = unknown> = {
   /** The property that does not hold, or the error that an actor has thrown. */
   readonly property: string;
   readonly start: World<L, S, E>;
-  /** The fewest steps that lead to it, and the answers that these steps need. */
+  /** The shortest sequence of steps that leads to the violation, including the responses that they depend on. */
   readonly trace: readonly TraceStep<L, S, E>[];
 };
 

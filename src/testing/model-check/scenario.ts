@@ -27,15 +27,15 @@ const TIMER = 'actorum.timer';
 /** The arrival of an event from another actor. */
 const MESSAGE = 'actorum.message';
 
-/** Its shared state is the number of events that clients have sent. */
+/** The model that `scenario` builds for `check`. Its shared state is the number of events that clients have sent. */
 export type ScenarioModel = Model<World, Sent<AnyEventObject>, number>;
 
 /** Something that can happen to an actor: as a trace shows it, and as the cause of a step. */
 type Happening = Sent<AnyEventObject> & { readonly name: string; readonly cause: Cause };
 
 /**
- * Says how durable actors are used, and what must hold for them. Export it beside your machines: `actorum sim --actors`,
- * `actorum test --actors` and `actorum check` then use the same events and properties. See docs/test-your-actors.md.
+ * Describes how durable actors are used, and which properties must hold. Export it alongside your machines, so that
+ * `actorum sim --actors`, `actorum test --actors` and `actorum check` share it. See docs/test-your-actors.md.
  *
  * @example
  * export default scenario({

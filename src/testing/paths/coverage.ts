@@ -24,7 +24,7 @@ export type Report = {
   readonly untaken: readonly string[];
   /** The number of guards. One that is used in two transitions counts twice. */
   readonly guards: number;
-  /** Guards that did not return both true and false in their transition, with the missing answer. */
+  /** Guards that never returned true, or never returned false, each with the missing result. */
   readonly oneSided: readonly string[];
 };
 

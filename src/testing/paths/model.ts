@@ -18,8 +18,8 @@ export type Model<M extends AnyStateMachine> = {
   /** The possible inputs of the chart, at least one; `[undefined]` for a chart without input. */
   readonly inputs: readonly InputFrom<M>[];
   /**
-   * The events that are possible in this state. May be a generator function. A state without events ends the walk.
-   * Delays, and the ends of invoked actors, are possible in addition.
+   * Returns or yields the events that are possible in this state. Delays and invocation results are added
+   * automatically. A walk ends in a state without events.
    */
   readonly events: (snapshot: SnapshotFrom<M>) => Iterable<EventFromLogic<M>>;
   /** What an invoked actor may return, by its id or its name in `setup`. Without it, `undefined`. */
@@ -38,7 +38,7 @@ export type Model<M extends AnyStateMachine> = {
  */
 export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> &
   Partial<Omit<Model<M>, 'events'>> & {
-    /** As in `Model`, or a list with examples of the events that have data. Others happen without data. */
+    /** As in `Model`, or a list of sample events with payloads. Unlisted events are sent without a payload. */
     readonly events?: Model<M>['events'] | readonly EventFromLogic<M>[];
   };
 

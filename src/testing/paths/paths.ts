@@ -20,8 +20,8 @@ export type Path<M extends AnyStateMachine> = {
 /** A path that `pathsOf` has found. */
 export type FoundPath<M extends AnyStateMachine> = Path<M> & {
   /**
-   * The events in words, for the names of tests: `pay, after 10 s`. Examples of the same event are told apart by their
-   * data: `rate {"stars":5}`.
+   * A description for test names, such as `pay, after 10 s`. Samples of the same event include their payload: `rate
+   * {"stars":5}`.
    */
   readonly name: string;
   /** The state at its end. */

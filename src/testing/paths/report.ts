@@ -1,9 +1,9 @@
 import type { Report } from './coverage.ts';
 
-/** Uncovered parts that are accepted, each with the reason. */
+/** Accepted gaps in coverage, each with its reason. */
 export type Reasons = { readonly [what: string]: string };
 
-/** The row of a chart in the table. */
+/** One chart's row in `coverageTable`. */
 export type Row = {
   readonly report: Report;
   readonly paths: number;

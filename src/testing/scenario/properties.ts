@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 
-/** An event that one actor has sent to another, which has not got it yet. Both have their names in the scenario. */
+/** An event in flight between two actors, which are identified by their names in the scenario. */
 export type UnderWay = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
 
 /**
@@ -8,7 +8,7 @@ export type UnderWay = { readonly from: string; readonly to: string; readonly ev
  * @typeParam T the snapshots of the actors, by their names
  */
 export type Claim<T> = {
-  /** The same as `holds`. Only for results that are functions does TypeScript infer `T` from the actors beside them. */
+  /** An alias of `holds`, which lets TypeScript infer `T` from the scenario's actors. */
   (actors: T, messages: readonly UnderWay[]): boolean;
   readonly kind: 'always' | 'sometimes' | 'eventually';
   readonly name: string;
@@ -29,7 +29,10 @@ export function sometimes<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
   return claim('sometimes', name, holds);
 }
 
-/** Holds at some time in every run, even if clients stop after any event. All messages arrive, and all delays end. */
+/**
+ * Eventually holds in every run, even if clients stop sending events. Assumes that all messages arrive and all timers
+ * fire.
+ */
 export function eventually<T>(name: string, holds: Claim<T>['holds']): Claim<T> {
   return claim('eventually', name, holds);
 }

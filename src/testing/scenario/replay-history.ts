@@ -31,7 +31,7 @@ export type RecordedStep = {
 };
 
 export type ReplayOptions = {
-  /** The state to begin in, for a history that has lost its first steps. It has no timers and no children. */
+  /** The starting state, for a history whose first steps are no longer kept. It has no timers or children. */
   readonly from?: Pick<RecordedStep, 'value' | 'context' | '$types'>;
 };
 

@@ -9,32 +9,36 @@ import { createSimulatedEnvironment } from './environment.ts';
 import type { Claim } from './properties.ts';
 
 /**
- * An actor of a scenario: its machine, or the machine with a fixed id, which other machines contain, or with its input.
- * Without one, the input is `{ id }`.
+ * An actor in a scenario: a machine, optionally with an input and with a fixed id that other machines refer to.
+ * The default input is `{ id }`.
  */
-type Role =
+export type Role =
   | AnyStateMachine
   | { readonly machine: AnyStateMachine; readonly id?: string; readonly input?: unknown };
 export type Roles = { readonly [name: string]: Role };
-type MachineOf<R> = R extends AnyStateMachine
+/** The machine that plays a role in a scenario. */
+export type RoleMachine<R> = R extends AnyStateMachine
   ? R
   : R extends { readonly machine: infer M extends AnyStateMachine }
     ? M
     : never;
-export type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<MachineOf<A[Name]>>[] };
+export type Events<A> = { readonly [Name in keyof A]?: readonly EventFromLogic<RoleMachine<A[Name]>>[] };
 
 /** What a property can ask about the past of an actor. */
 export type Past<Emitted extends string = string> = {
-  /** Whether the actor is or was in a state, such as `paid` or `shipping.packed`. States that it only passed within one event do not count. */
+  /**
+   * Whether the actor has ever been in a state, such as `paid` or `shipping.packed`. Transient states within a step do
+   * not count.
+   */
   was(state: string): boolean;
-  /** How often the actor has emitted an event of this type: 0, 1, 2, or 3 for three times and more. */
+  /** How many times the actor has emitted an event of this type, capped at 3. */
   timesEmitted(type: Emitted): number;
 };
 
 /** The actors as a property sees them: XState snapshots with their past. An actor without events is in its first state. */
 export type Actors<A> = {
-  readonly [Name in keyof A]: SnapshotFrom<MachineOf<A[Name]>> &
-    Past<EmittedFrom<MachineOf<A[Name]>>['type']>;
+  readonly [Name in keyof A]: SnapshotFrom<RoleMachine<A[Name]>> &
+    Past<EmittedFrom<RoleMachine<A[Name]>>['type']>;
 };
 
 export type Property<A = Roles> = Claim<Actors<A>>;
@@ -42,19 +46,20 @@ export type Property<A = Roles> = Claim<Actors<A>>;
 export type ScenarioOptions<A extends Roles = Roles> = {
   /** The actors, by names of your choice. Their types are the ids of their machines. */
   readonly actors: A;
-  /** The events that clients send, in any order and again and again. A function gets the ids of the actors. */
+  /** The events that clients may send, in any order and any number of times. A function receives the actors' ids. */
   readonly events?: Events<A> | ((ids: { readonly [Name in keyof A]: string }) => Events<A>);
   /**
-   * How invocations can end, by the `id` or `src` of their `invoke`. They are never run. Without an entry, a promise ends with
-   * the output `null`, or with an error if its state has an `onError`; a callback or an observable stays open.
+   * The possible results of invocations, keyed by the `id` or `src` of their `invoke`. The real logic never runs. By
+   * default, a promise resolves with `null`, and may also reject if it has an `onError`; callbacks and observables
+   * never finish.
    */
   readonly results?: {
     readonly [invoked: string]: readonly ({ readonly output: unknown } | { readonly error: unknown })[];
   };
-  /** The most events of clients in one run of `actorum check`. Default: 6. */
+  /** The maximum number of client events in one run of `actorum check`. Default: 6. */
   readonly maxEvents?: number;
   readonly properties?: readonly Property<A>[];
-  /** Whether the machines' own action functions run. Default: false, so that a test sends no mail. */
+  /** Whether to run the machines' custom actions. Default: false, so that tests have no side effects. */
   readonly runsActions?: boolean;
 };
 

@@ -6,8 +6,8 @@ import { VirtualTime } from './virtual-time.ts';
 export type { RestartOptions, TestNode, TestNodeOptions } from './test-node.ts';
 
 /**
- * Starts the node of `actorum serve` without a disk or a port, on a virtual clock. It runs your real actions and
- * invocations. See docs/test-your-actors.md.
+ * Starts an in-memory node with a virtual clock and no open ports. It runs the same code as `actorum serve`, with your
+ * real actions and invocations. See docs/test-your-actors.md.
  *
  * @example
  * const node = await startTestNode({ actors: { trial } });

@@ -19,15 +19,16 @@ import type { VirtualTime } from './virtual-time.ts';
 /** The options that a test node shares with `startNode`. */
 const SHARED = ['authorize', 'onError', 'allowHost', 'allowOrigin', 'logLevel', 'maxPromises'] as const;
 
-export type TestNodeOptions<A extends Machines = Machines> = Pick<
-  NodeOptions,
-  Exclude<(typeof SHARED)[number], 'authorize'>
-> & {
+/** @inline */
+type SharedOption = Exclude<(typeof SHARED)[number], 'authorize'>;
+
+/** The options of `startTestNode`. */
+export type TestNodeOptions<A extends Machines = Machines> = Pick<NodeOptions, SharedOption> & {
   /** Maps each actor type to its machine, or to a list of its versions. */
   readonly actors: A;
-  /** Decides the requests of `fetch` and `handler`. */
+  /** Allows or denies the requests made through `fetch` and `handler`. */
   readonly authorize?: Authorize<NoInfer<A>> | undefined;
-  /** The time at which the clock starts: a date, its text, or milliseconds since 1970. Default: the present time. */
+  /** The clock's starting time: a Date, a date string, or milliseconds since 1970. Default: the current time. */
   readonly now?: Date | string | number | undefined;
   /**
    * How long `advance` waits for a running promise, in real milliseconds. After that, the clock moves on while the
@@ -37,13 +38,13 @@ export type TestNodeOptions<A extends Machines = Machines> = Pick<
 };
 
 export type RestartOptions = {
-  /** How long the node is down: milliseconds, or a text such as `2 days`. Default: 0. */
+  /** How long the node is down, in milliseconds or as a string such as `2 days`. Default: 0. */
   readonly outage?: number | string | undefined;
-  /** The machines of the new start, as after a deploy. Default: the same ones. */
+  /** The machines to run after the restart, to simulate a deploy. Default: the same machines. */
   readonly actors?: Machines | undefined;
 };
 
-/** A node for tests. Each call resolves when all that follows from it at once has happened, also in other actors. */
+/** A node for tests. Each call resolves once all its immediate effects have happened, including those on other actors. */
 export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url'> & {
   /** The time of the virtual clock, in milliseconds since 1970. */
   now(): number;
@@ -53,12 +54,15 @@ export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url
     id: string,
   ): Promise<ExplainedSnapshot<MachineOf<A, T>> | undefined>;
   /**
-   * Moves the clock. Timers, back-offs and timeouts fire in order, each while `Date` shows its time to the machine.
-   * `advance(0)` only waits for the running promises.
-   * @param duration milliseconds, or a text such as `14 days`
+   * Advances the clock. Timers, retries and timeouts fire in order, and the machine sees each one's due time in `Date`.
+   * `advance(0)` only waits for running promises.
+   * @param duration milliseconds, or a string such as `14 days`
    */
   advance(duration: number | string): Promise<void>;
-  /** A failover: the node loses its memory, and reads its actors again. Running invocations start again under their keys. */
+  /**
+   * Simulates a failover: the node reloads its actors from storage, and running invocations restart with the same
+   * idempotency keys.
+   */
   restart(options?: RestartOptions): Promise<void>;
 };
 

@@ -20,7 +20,7 @@ export const txnRwRegister = transactions('txn-rw-register', 'read and write reg
 export const txnReadCommitted: Workload = {
   ...transactions(
     'txn-read-committed',
-    'every node commits alone; as txn-rw-register, but read committed',
+    'every node commits locally; like txn-rw-register, but read committed',
     'w',
     anything,
     'read-committed',

@@ -121,7 +121,7 @@ describe('migrations', () => {
     const typesOf = (...all: AnyStateMachine[]) =>
       new ActorTypes(all.map((machine) => ({ name: 't', machine })));
     expect(() => typesOf(wallet('2', { 3: toCents }))).toThrow(
-      'meta.migrate of t does not fit its version 2',
+      'meta.migrate of t does not match its version 2',
     );
     for (const [version, migrate, missing] of [
       ['3', { 1: toCents }, 2],

@@ -47,6 +47,7 @@ export const MODELS = {
   'strict-serializable': { ...SERIALIZABLE, order: 'realtime' },
 } as const satisfies { readonly [name: string]: Model };
 
+/** @useDeclaredType */
 export type ConsistencyModel = keyof typeof MODELS;
 /** The models that `checkTransactions` knows. */
 export const CONSISTENCY_MODELS = Object.keys(MODELS) as readonly ConsistencyModel[];

@@ -5,8 +5,10 @@ import type { Order } from './models.ts';
 
 export const FUNCTIONS = ['r', 'w', 'append'] as const;
 
-/** A part of a transaction: it reads a key, writes a register, or appends to a list. A requested read has null. */
-export type MicroOperation = readonly [f: (typeof FUNCTIONS)[number], key: Json, value: Json];
+/** @inline */
+type FunctionName = (typeof FUNCTIONS)[number];
+/** One operation in a transaction: a read, a register write or a list append. In a request, a read's value is null. */
+export type MicroOperation = readonly [f: FunctionName, key: Json, value: Json];
 
 /** The place of a transaction in the order of invocations. It is also its row in the table, and its vertex. */
 export type Transaction = number;

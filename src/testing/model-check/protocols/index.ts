@@ -5,22 +5,22 @@ import { raftModel } from './raft.ts';
 import { requestsModel } from './requests.ts';
 import { sessionModel } from './session.ts';
 
-/** A limit of a protocol: how often something may happen in a run. */
+/** A bound on how many times something may happen in one run of a protocol. */
 export type Limit = {
-  /** Default: 0. */
+  /** The minimum value. Default: 0. */
   readonly least?: number;
   readonly usual: number;
   readonly most: number;
   readonly help: string;
 };
 
-/** A built-in protocol. A new one needs an entry here. */
+/** A built-in protocol that `actorum check` can explore. */
 export type Protocol = {
   readonly name: string;
   readonly purpose: string;
   readonly limits: { readonly [name: string]: Limit };
   readonly modelOf: (limits: { readonly [name: string]: number }) => Model;
-  /** If the user gives no limit, each of these changes to the defaults is a further search. */
+  /** Additional searches to run if the user sets no bounds. Each entry overrides some of the defaults. */
   readonly furtherSearches: readonly { readonly [name: string]: number }[];
 };
 

@@ -9,7 +9,7 @@ import { fileForEach } from './format.ts';
 /** A page with the drawing and the tables of a chart. */
 export const html = fileForEach(
   'html',
-  'a page with the drawing and tables of states, events and guards, which needs no network',
+  'a self-contained page with the drawing and tables of states, events and guards',
   '.html',
   (chart) => pageOf([chart]),
   { showsOverviews: true },

@@ -10,7 +10,7 @@ import { fileForEach } from './format.ts';
  */
 export const xstate = fileForEach(
   'xstate',
-  'a source that can be pasted into the Stately editor or opened with the XState extension',
+  'source code that can be pasted into the Stately editor or opened with the XState extension',
   '.xstate.js',
   sourceOf,
   { showsOverviews: false },
