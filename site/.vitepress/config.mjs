@@ -28,8 +28,10 @@ function createSidebar() {
     items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm)].map(([, text, link]) => createItem(text, link)),
   }));
   const reference = groups.find(({ text }) => text === 'Reference');
-  reference.items.unshift(createItem('CLI', '/cli/index.md'), createItem('TypeScript API', '/api/index.md'));
-  return groups;
+  const generated = [createItem('CLI', '/cli/index.md'), createItem('TypeScript API', '/api/index.md')];
+  reference.items.unshift(...generated);
+  // In the full sidebar, the commands and modules would be far below the fold.
+  return { '/cli/': generated, '/api/': generated, '/': groups };
 }
 
 export default defineConfig({
