@@ -139,7 +139,17 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await transport.close();
     await storage.close();
   };
-  if (joinUrl === null && listMemberNames(members, id).length === 1 && voters.length === 1)
+  const others = Object.keys(members).filter((name) => name !== id);
+  // The other nodes would bootstrap a cluster of their own, and both clusters would acknowledge writes.
+  if (others.length > 0 && voters.length === 1 && hasInitialMembers(running)) {
+    await stop();
+    throw new UsageError(
+      `${formatOption('cluster')} lists ${others.join(', ')}, but ${options.dataDir} belongs to a single-node cluster`,
+      `to keep its data, remove that option and start the other nodes with empty directories and ${formatOption('join')}. ` +
+        `For a new cluster, use an empty ${formatOption('dataDir')}`,
+    );
+  }
+  if (joinUrl === null && others.length === 0 && voters.length === 1)
     await guardFounder(running, options, log);
   if (running.failure !== null) {
     log.error(running.failure);
@@ -376,6 +386,11 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
   return isCalled;
 }
 
+/** True until the first membership change. `actorum admin recover` counts as a membership change. */
+function hasInitialMembers(node: NetworkNode): boolean {
+  return node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
+}
+
 /**
  * Guards against split brain on a node that has bootstrapped a single-node cluster. The node may really be a member of
  * an older cluster that was unreachable when the node restarted with an empty data directory.
@@ -387,10 +402,8 @@ async function guardFounder(
   { id, dataDir, isManualInit, formatOption }: ServeOptions,
   log: Logger,
 ): Promise<void> {
-  // True until the first membership change. `actorum admin recover` counts as a membership change.
-  const isAlone = () => node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
   node.notices.subscribe(({ stranger }) => {
-    if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !isAlone()) return;
+    if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !hasInitialMembers(node)) return;
     const text =
       `${id} has started a second cluster: ${stranger.from} belongs to an earlier cluster bootstrapped by a node named ${id}. To return ` +
       `to that cluster, move ${dataDir} away, and start ${id} with ${formatOption('join')}; it lacks all writes in that directory. To keep ` +
@@ -408,7 +421,7 @@ async function guardFounder(
     );
   // If a single-node cluster has saved peer addresses, those peers probably belong to another cluster, and made the
   // check above halt this node in an earlier run. Give them time to connect again before serving clients.
-  if (isAlone() && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
+  if (hasInitialMembers(node) && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
     await sleepActive(LISTENING_MS);
 }
 

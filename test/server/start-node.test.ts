@@ -90,6 +90,22 @@ it('runs no more promises at once than maxPromises', async () => {
   expect(calls).toBe(2);
 });
 
+it('refuses to start a larger cluster on the directory of a single node, and keeps its data', async () => {
+  const options = { dataDir: join(directory, 'n1'), http: '127.0.0.1:0' };
+  node = await startNode(options);
+  await fetch(`${node.url}/kv/greeting`, { method: 'PUT', body: '"hello"' });
+  await node.stop();
+
+  const ports = await freePorts(3);
+  const cluster = Object.fromEntries(ports.map((port, index) => [`n${index + 1}`, `127.0.0.1:${port}`]));
+  await expect(startNode({ ...options, cluster })).rejects.toThrow(
+    /lists n2, n3, but .* belongs to a single-node cluster/,
+  );
+
+  node = await startNode(options);
+  expect(await (await fetch(`${node.url}/kv/greeting`)).json()).toBe('hello');
+});
+
 it('says when the outcome of a call is unknown', async () => {
   const [one, other] = await freePorts(2);
   const cluster = { n1: `127.0.0.1:${one}`, n2: `127.0.0.1:${other}` };
