@@ -70,8 +70,15 @@ export default defineConfig({
           },
           searchOptions: {
             combineWith: 'AND',
+            // Every term must match, so drop the filler words of a question. VitePress serializes these functions,
+            // which therefore cannot use outer variables.
+            processTerm: (term) =>
+              /^(a|an|the|i|my|how|what|do|does|is|to)$/i.test(term) ? null : term.toLowerCase(),
+            // In a short word, one changed letter makes another word: "lock" would find "clock".
+            fuzzy: (term) => (term.length > 5 ? 0.2 : false),
             // Guides rank above generated pages and design notes.
-            boostDocument: (id) => (/\/(api|charts|decisions)\//.test(id) ? 0.3 : 1),
+            boostDocument: (id) =>
+              /\/(api\/|charts\/|decisions\/|architecture|CHANGELOG)/.test(id) ? 0.3 : 1,
           },
         },
       },

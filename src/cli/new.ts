@@ -183,7 +183,7 @@ explains each workload.
 
 ${commandsFor(language, directory)}
 
-The next workloads: ${join(root, 'docs', 'learn', 'README.md')}
+Continue with the lessons in ${join(root, 'docs', 'learn', 'README.md')}
 `;
 }
 
