@@ -2,7 +2,7 @@ import { check, startTestNode } from 'actorum/testing';
 import { expect, it } from 'vitest';
 import scenario, { booking, seat } from './seats.ts';
 
-// This check takes seconds, so only `npm run soak` runs it.
+// This check takes seconds, so it runs only if the environment variable MORE is set.
 it.runIf(process.env.MORE)('keeps its properties in every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });
 });

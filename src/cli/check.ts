@@ -124,8 +124,12 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     results.push(shown);
     if (result.verdict !== 'violated') continue;
     const { test } = given;
-    if (test !== undefined)
+    if (test !== undefined) {
       writing('--test', test, () => writeFileSync(test, testOf(result, subject.code(test))));
+      if (!given.json) process.stdout.write(`Wrote a test. Run it with: npx vitest run ${test}\n`);
+    } else if (!given.json && shown.violation?.trace.length) {
+      process.stdout.write('--test FILE saves these steps as a test.\n');
+    }
     break;
   }
   const total = combine(results);
@@ -281,12 +285,11 @@ Is the scenario missing an event?
   const isProperty = model.properties.some((one) => one.name === property);
   const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
   const trace = formatTrace(model, result);
-  const hint = violation.trace.length === 0 ? '' : ' --test FILE saves these steps as a test.';
   return `${name}: ${what}: ${String(property).replace(/\s+/g, ' ')}
 
 ${trace === '' ? 'This happens in the initial state.' : trace}
 
-Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).${hint}
+Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).
 `;
 }
 

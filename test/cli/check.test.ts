@@ -53,6 +53,14 @@ describe('actorum check', () => {
     expect(code).toBe(1);
   });
 
+  it('suggests --test, and says how to run the test once it is written', async () => {
+    expect((await run(file('order.ts'))).text).toContain('--test FILE');
+    const test = file('saved.ts');
+    const { text } = await run(file('order.ts'), '--test', test);
+    expect(text).toContain(`npx vitest run ${test}`);
+    expect(text).not.toContain('--test FILE');
+  });
+
   it('finds no bug after the fix that the page describes', async () => {
     const { code, text } = await run(file('fixed.ts', FIXED));
     expect(text).toContain('all properties hold');
