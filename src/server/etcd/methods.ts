@@ -93,6 +93,9 @@ async function range(member: Member, request: pb.RangeRequest) {
 async function put(member: Member, request: pb.PutRequest) {
   const step = toPut(request);
   const { key, content, lease } = step;
+  // If both the lease and the key are missing, etcd reports the lease here, but the key within a transaction.
+  if (content === 'keep' && request.lease !== 0n)
+    await member.request({ type: 'read_lease', id: String(request.lease) });
   if (content === 'keep' || lease === 'keep' || step.returnsPrevious) {
     const { header, result } = await runStep(member, step);
     return { header, ...formatPut(result) };

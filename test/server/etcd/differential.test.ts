@@ -130,5 +130,8 @@ it.skipIf(!isInstalled('etcd'))(
         await compare('kv/compaction', { revision });
       }
     }
+    const doublyWrong = { key: btoa('missing'), lease: '999', ignore_value: true };
+    await compare('kv/put', doublyWrong);
+    await compare('kv/txn', { success: [{ request_put: doublyWrong }] });
   },
 );
