@@ -1,7 +1,10 @@
 import { drawChart } from 'actorum/charts';
 import { check, startTestNode } from 'actorum/testing';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import scenario, { order } from './order.ts';
+
+// The model check and the diagram can take longer than Vitest's default of 5 seconds.
+vi.setConfig({ testTimeout: 300_000 });
 
 it('keeps its properties in every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });

@@ -91,7 +91,7 @@ describe('a node with a trace or a live view', () => {
         child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body })}\n`);
       }
       const isAnswered = () => answers.includes(`"in_reply_to":${1000 + requests - 1},`);
-      await expect.poll(isAnswered, { timeout: 20_000 }).toBe(true);
+      await expect.poll(isAnswered).toBe(true);
       let told = '';
       trace.on('data', (chunk) => {
         told += String(chunk);

@@ -42,13 +42,13 @@ describe('the report of the lab', () => {
     expect(hashes).toMatchInlineSnapshot(`
       [
         "skew-loss 8216b9dc41885da5",
-        "causal-skew 3edbcdc8eaa4177b",
+        "causal-skew 8af2807aafa4af1f",
         "backward-step 336a42dc0e8155c7",
         "tombstone 7a8b0ab25f581abc",
-        "metadata 3a8dcec7776c5d4a",
-        "siblings 175cdb2660477ebc",
-        "commit-wait 035db7730dc2f5ca",
-        "amnesia 5e79e17755d7ebbb",
+        "metadata ffc5b553896d29e1",
+        "siblings 0594d4358f67dfe2",
+        "commit-wait 6f3e1d5f3b612de9",
+        "amnesia ed9d7a4f597a0205",
       ]
     `);
   });

@@ -10,6 +10,7 @@ import { ownershipModel } from '../../../src/testing/model-check/protocols/owner
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { simulateActors } from '../../testing/scenario/simulate.ts';
+import { KeyRun } from '../../testing/simulator/key-run.ts';
 
 /**
  * Compares every chart of the catalogue with XState. The snapshots and events come from simulations: first
@@ -107,6 +108,7 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
       simulateActors(order, 1, { nodes: '3', 'time-limit': '4', rate: '100', nemesis: 'kill:leader' })
         .failure,
     ).toBeNull();
+    for (const seed of [1, 2]) expect(new KeyRun(seed).check().problems).toEqual([]);
     // The simulator has no PostgreSQL, so these steps come from the model checker.
     const workers = {
       nodes: 2,
