@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, parse, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { UsageError } from '../util/usage.ts';
+import { yieldToEventLoop } from './clock.ts';
 import { packageRoot } from './package.ts';
 import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
 
@@ -31,15 +32,23 @@ export async function compileAndLoad(file: string, method: Method): Promise<obje
   const options = readCompilerOptions(file);
   const tsconfig = createTsconfig(file, options);
   if (!options.emitDecoratorMetadata) return loadWithTsx(file, method, tsconfig);
-  const listLoaded = () => [...imported, ...Object.keys(require.cache)];
-  const earlier = new Set(listLoaded());
+  const earlier = new Set(await listLoaded());
   const exported = await loadWithTsx(file, method, tsconfig).catch((error) => {
     // Libraries such as TypeORM throw if the metadata is missing, and a file that throws leaves `require.cache`.
     refuseDecorators(String(error?.stack).match(/(?:\w:)?[/\\][^():\n]+(?=:\d+:\d+)/g) ?? []);
     throw error;
   });
-  refuseDecorators(listLoaded().filter((loaded) => !earlier.has(loaded)));
+  refuseDecorators((await listLoaded()).filter((loaded) => !earlier.has(loaded)));
   return exported;
+}
+
+/** Lists the files that tsx or `require` have loaded so far. */
+async function listLoaded(): Promise<string[]> {
+  // On Node.js 20, tsx reports imports through a message port, which may be read only after `import()` has resolved.
+  // Between two turns, the event loop reads all ports.
+  await yieldToEventLoop();
+  await yieldToEventLoop();
+  return [...imported, ...Object.keys(require.cache)];
 }
 
 async function loadWithTsx(file: string, method: Method, tsconfig: string): Promise<object> {
