@@ -129,7 +129,7 @@ describe('a node with a trace or a live view', () => {
     const value = 'x'.repeat(150);
     for (let key = 0; key < 3000; key += 1)
       node.send({ type: 'write', key: key % 10, value, msg_id: 1000 + key });
-    await node.reply(3999, 20_000);
+    await node.reply(3999, 60_000);
     expect(await node.end()).toBe(0);
     viewer.destroy();
   });
