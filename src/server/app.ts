@@ -323,6 +323,8 @@ function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
   socket.end(
     `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
   );
+  // After a timeout the parser still works, and would pass on the request if its rest arrived.
+  if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') socket.destroy();
 }
 
 const REFUSALS: { readonly [code: string]: readonly [status: string, text: string] } = {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createRateLimit } from '../../../src/server/http/access.ts';
@@ -52,6 +53,27 @@ describe('the HTTP interface under bad input', () => {
     expect((await put(stream, { duplex: 'half' })).status).toBe(413);
     expect((await put(JSON.stringify('x'.repeat(998)))).status).toBe(200);
     expect(server.node.requests).toHaveLength(1);
+  });
+
+  it.each([
+    ['headers', 20],
+    ['body', -1],
+  ])('does not apply a request if the rest of its %s arrives after the 408', async (_, cut) => {
+    server = await startServer({ limits: { headersMs: 100, requestMs: 200 } });
+    const request = 'PUT /kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\n123';
+    const socket = connect({
+      host: '127.0.0.1',
+      port: Number(new URL(server.url).port),
+      allowHalfOpen: true,
+    });
+    socket.on('error', () => {});
+    socket.write(request.slice(0, cut));
+    expect(String(await once(socket, 'data'))).toContain('"applied":false');
+    await new Promise((resolve) => socket.write(request.slice(cut), resolve));
+    // By the time another connection has timed out, the server would have read the rest.
+    await send('GET /');
+    socket.destroy();
+    expect(server.node.requests).toEqual([]);
   });
 
   it('closes the connections of clients that do not finish a request, or never start one', async () => {

@@ -168,7 +168,8 @@ class Load {
     };
     try {
       const answer = await fetch(`${this.#urls[Math.floor(number / 12) % 3]}/actors/${path}`, request);
-      return { ...((await answer.json()) as object), status: answer.status };
+      // A worker that was stopped for long may answer 408. Like 503, that promises that nothing is applied.
+      return { ...((await answer.json()) as object), status: answer.status === 408 ? 503 : answer.status };
     } catch (error) {
       return { status: (error as { cause?: { code?: string } }).cause?.code === 'ECONNREFUSED' ? 503 : 0 };
     }
