@@ -18,11 +18,11 @@ const MIB = 1024 * 1024;
 const PATIENCE = { timeout: 60_000, interval: 100 };
 const VALUE = JSON.stringify('x'.repeat(200_000));
 
-/** Gives a node a small file system. @returns its root; null if it cannot be mounted */
-function mountSmallDisk(cluster: EmbeddedCluster, id: string, mib = 28): string | null {
+/** Gives a node a file system of 28 MiB. @returns its root; null if it cannot be mounted */
+function mountSmallDisk(cluster: EmbeddedCluster, id: string): string | null {
   const root = join(cluster.directory, 'small');
   mkdirSync(root);
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', root]).status !== 0) return null;
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=28m', 'tmpfs', root]).status !== 0) return null;
   onTestFinished(() => void spawnSync('umount', ['--lazy', root]));
   cluster.dataDirs.set(id, join(root, id));
   return root;
@@ -57,7 +57,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   skip,
 }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
-  const root = mountSmallDisk(cluster, 'n2', 40) ?? skip('this user may not mount a file system');
+  const root = mountSmallDisk(cluster, 'n2') ?? skip('this user may not mount a file system');
   const patient = ['--election-timeout-ms', '1500'];
   const etcd = `127.0.0.1:${await freePorts(1)}`;
   await Promise.all([cluster.run('n1', ...patient, '--etcd', etcd), cluster.run('n2', ...patient)]);
@@ -75,11 +75,11 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   };
   await expect.poll(() => fillAndRead(small, '/metrics'), PATIENCE).toContain('actorum_disk_full 1\n');
   await expect.poll(() => fillAndRead(large, '/status'), PATIENCE).toMatch(/"warnings":.*the disk of n2/);
-  // The reserve with its margin takes 15 MiB, and the journals up to 8. The other 17 MiB hold 44 values even if the
+  // The reserve with its margin takes 15 MiB, and the journals up to 8. The other 5 MiB hold 13 values even if the
   // log still has a copy of each.
   await expect
     .poll(() => fillAndRead(large, '/status').then(() => written.length), PATIENCE)
-    .toBeGreaterThan(40);
+    .toBeGreaterThan(12);
   const fillAndPost = async (path: string, request: object) => {
     await fillAndRead(large, '/status');
     return (await ask(`http://${etcd}`, 'POST', path, JSON.stringify(request))).text;
@@ -93,7 +93,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   // Another program takes the rest while the node is down.
   await cluster.stop('n2');
   const other = join(root, 'other');
-  expect(() => writeFileSync(other, Buffer.alloc(40 * MIB))).toThrow('ENOSPC');
+  expect(() => writeFileSync(other, Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
   await cluster.run('n2', ...patient);
   await cluster.ready('n2');
   // A truncation of the log may have freed pages within the database, which take some more values.
