@@ -11,8 +11,8 @@ export type OpenRequest = Submission & {
 };
 
 /**
- * The size from which a request counts as large. Small requests overtake large ones, of which only a few are in flight
- * at a time.
+ * The minimum size of a large request, in bytes. A node limits the large requests in flight, so small requests can
+ * overtake those that wait.
  */
 export const LARGE_BYTES = 16 * 1024;
 
