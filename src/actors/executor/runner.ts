@@ -14,9 +14,10 @@ import { encodeCause } from '../step/step-log.ts';
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
+import { type PendingEvent, resetEvent } from './pending-event.ts';
 import type { ErrorOrigin, RunnerHost } from './ports.ts';
 import type { Command, HeldEvent, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
-import { maySaveTogether, OutputBackups, SharedSave } from './shared-save.ts';
+import { maySaveTogether, SharedSave } from './shared-save.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
 const TURN_MS = 10;
@@ -37,10 +38,9 @@ export class Runner {
   readonly #host: RunnerHost;
   readonly #attempts: Attempts;
   /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
-  readonly #events = new TransientMap<number, { readonly name: string; readonly event: AnyEventObject }>();
+  readonly #events = new TransientMap<number, PendingEvent>();
   /** The ids of the results that have failed to share a save, and must each be saved alone. */
   readonly #unshared = new Set<number>();
-  readonly #outputs: OutputBackups;
   readonly #eventCounts = new TransientMap<string, number>();
   /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
   readonly #actionFloods = new Map<string, number>();
@@ -57,7 +57,6 @@ export class Runner {
 
   constructor(host: RunnerHost) {
     this.#host = host;
-    this.#outputs = new OutputBackups(host.types.codec);
     this.#attempts = new Attempts({
       ...host,
       createContext: (epoch, token) => this.#createContext(epoch, token),
@@ -204,12 +203,11 @@ export class Runner {
     const { types, tracer, nowMs } = this.#host;
     const beganMs = nowMs();
     const context = this.#createContext(epoch, order.token, group);
+    const pending = order.cause.type === 'invocation' ? this.#events.get(order.cause.eventId) : undefined;
+    const isRepeatable = pending !== undefined && order.fault === null && resetEvent(pending, types.codec);
+    // A step that could not be repeated with the same event must not depend on later ones.
+    if (group !== undefined && !isRepeatable) group.next = undefined;
     const cause = this.#resolveCause(order.cause);
-    if (cause.type === 'invocation' && order.fault === null) {
-      this.#outputs.restore(cause.event);
-      // A step that could not be repeated with the same output must not depend on later ones.
-      if (group !== undefined && !this.#outputs.add(cause.event)) group.next = undefined;
-    }
     // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
     if (cause.type === 'timer' && row?.dueMs != null && context.nowMs < row.dueMs) {
       const report: StepReport = { kind: 'updated', row, timeMs: context.nowMs, durationMs: 0 };

@@ -1,8 +1,6 @@
-import type { AnyEventObject } from 'xstate';
 import type { ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import { diffRows } from '../../protocol/delta.ts';
-import type { Codec } from '../model/values.ts';
 import { isRunning, RESOLVED, snapshotOf } from '../model/xstate-internals.ts';
 import type { LiveActor, SaveGroup } from '../step/live-actor.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';
@@ -75,38 +73,4 @@ export class SharedSave implements SaveGroup {
 function hasNewInvocation({ children }: LiveActor): boolean {
   for (const { record, invocation } of children.values()) if (invocation && !record) return true;
   return false;
-}
-
-/**
- * Keeps the outputs of promises as they were before their steps. The steps of a shared save may have to run again, and
- * any of them can have changed an output in place, also through the context.
- */
-export class OutputBackups {
-  readonly #codec: Codec;
-  readonly #texts = new WeakMap<AnyEventObject, string>();
-
-  constructor(codec: Codec) {
-    this.#codec = codec;
-  }
-
-  /** Returns false if the output cannot be encoded. */
-  add(result: AnyEventObject): boolean {
-    const text = this.#encode(result);
-    if (text !== null) this.#texts.set(result, text);
-    return text !== null;
-  }
-
-  /** Undoes all changes to the output since `add`. An unchanged output keeps its identity. */
-  restore(result: AnyEventObject): void {
-    const text = this.#texts.get(result);
-    if (text !== undefined && text !== this.#encode(result)) result.data = this.#codec.decode(text);
-  }
-
-  #encode({ data }: AnyEventObject): string | null {
-    try {
-      return this.#codec.encode(data, String);
-    } catch {
-      return null;
-    }
-  }
 }
