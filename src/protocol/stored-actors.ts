@@ -19,6 +19,23 @@ export type StoredActor = {
 /** A step in the history of an actor, and the index at which it was committed. */
 export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
 
+/**
+ * Leaves out the deferred steps whose save is not committed, because they have had no effect. The steps of a shared save
+ * have consecutive indexes. If a Raft leader commits only some of them, the first entry of the next term leaves a gap.
+ */
+export function* skipUnsavedSteps<
+  Entry extends { readonly index: number; readonly step: Pick<StoredStep, 'cause'> },
+>(entries: Iterable<Entry>): Iterable<Entry> {
+  let unsaved: Entry[] = [];
+  for (const entry of entries) {
+    if (unsaved.at(-1)?.index !== entry.index - 1) unsaved = [];
+    unsaved.push(entry);
+    const { cause } = entry.step;
+    const lacksSave = cause.includes('"deferred":true') && JSON.parse(cause).deferred === true;
+    if (!lacksSave) yield* unsaved.splice(0);
+  }
+}
+
 /** The view of a deleted actor, in streams and in the answers to repeated requests. */
 export const DELETED_VIEW = toJson({ value: null, status: 'stopped', context: null, output: null });
 

@@ -1,7 +1,6 @@
 import type { ActorChange, ActorRow, StoredStep } from '../../../machines/durable/changes.ts';
 import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { richText } from '../../protocol/rich-json.ts';
-import type { HistoryEntry } from '../../protocol/stored-actors.ts';
 import { replaceObjects } from '../../util/containers.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { isError, selectFields } from '../model/error-fields.ts';
@@ -49,21 +48,6 @@ export function buildHistoryStep(
   });
   const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
-}
-
-/**
- * Leaves out the deferred steps whose save is not committed, because they have had no effect. The steps of a shared save
- * have consecutive indexes. If a Raft leader commits only some of them, the first entry of the next term leaves a gap.
- */
-export function* skipUnsavedSteps(entries: Iterable<HistoryEntry>): Iterable<HistoryEntry> {
-  let unsaved: HistoryEntry[] = [];
-  for (const entry of entries) {
-    if (unsaved.at(-1)?.index !== entry.index - 1) unsaved = [];
-    unsaved.push(entry);
-    const { cause } = entry.step;
-    const lacksSave = cause.includes('"deferred":true') && JSON.parse(cause).deferred === true;
-    if (!lacksSave) yield* unsaved.splice(0);
-  }
 }
 
 /** Serializes a history entry as JSON. */

@@ -488,6 +488,27 @@ export function toBackupRecords(
   );
 }
 
+/** Lists the steps of an existing actor's history in order, without their views. */
+export function listSteps(frozen: FrozenItems, name: string) {
+  const { firstStep, singleEnd, nextStep, open } = decodeActor(
+    frozen.get(ACTORS + sortable(name)) as ActorItem,
+  );
+  const describe = ([number, index, before, cause]: StepItem) => ({ number, index, before, step: { cause } });
+  const steps = open.map(describe);
+  if (steps.length === nextStep - firstStep) return steps;
+  for (const prefix of firstStep < singleEnd ? [HISTORY, BLOCKS] : [BLOCKS]) {
+    const start = `${prefix}${name}/`;
+    for (const [key, item] of frozen.scan(start, null)) {
+      const suffix = key.slice(start.length);
+      // The item belongs to another actor, whose id continues this one after a slash.
+      if (suffix.includes('/')) continue;
+      if (prefix === BLOCKS) steps.push(...(item as BlockItem)[1].map(describe));
+      else steps.push(describe([Number(suffix), (item as HistoryItem)[0], ...(item as HistoryItem)[1]]));
+    }
+  }
+  return steps.filter(({ number }) => number >= firstStep).sort((a, b) => a.number - b.number);
+}
+
 /** Whether the actor that had this name at `revision` is gone. A later actor may have the name now. */
 export function isDeletedSince(items: Pick<FrozenItems, 'get'>, name: string, revision: number): boolean {
   const item = items.get(ACTORS + sortable(name)) as ActorItem | undefined;

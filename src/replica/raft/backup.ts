@@ -8,6 +8,7 @@ import { encodeKey, type KeyItem, keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } fr
 import { LEASED, LEASES, type LeaseItem, moveKey } from './keys/leases.ts';
 import { OUTBOX } from './outbox-tables.ts';
 import type { FrozenItems, StateItems } from './state-items.ts';
+import { createUnsavedFilter } from './unsaved-steps.ts';
 
 /** This module converts the replicated state to backup records, and restores the state from such records. */
 
@@ -22,6 +23,7 @@ export const ABORTED_ITEMS = 1000;
 /** Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. */
 export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
   const encodeClient = createRecordEncoder(items);
+  const omitUnsaved = createUnsavedFilter(items);
   for (const prefix of PREFIXES) {
     for (let after: string | null = null, isLast = false; !isLast; ) {
       const page: string[] = [];
@@ -31,7 +33,7 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
         const records = prefix === REQUESTS ? [encodeClient(...item)] : toRecords(item, items);
         // This prefix belongs to an index, which is not part of a backup.
         if (records === null) break;
-        for (const record of records) {
+        for (const record of records.flatMap(omitUnsaved)) {
           const text = JSON.stringify(record);
           page.push(text);
           characters += text.length;

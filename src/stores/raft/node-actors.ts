@@ -11,11 +11,10 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { answerText, nameOf } from '../../actors/model/record.ts';
-import { skipUnsavedSteps } from '../../actors/step/history.ts';
 import type { CountGroup } from '../../protocol/actor-lists.ts';
 import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
-import { DELETED_VIEW } from '../../protocol/stored-actors.ts';
+import { DELETED_VIEW, skipUnsavedSteps } from '../../protocol/stored-actors.ts';
 import type { ActorGroup, ActorTables, AppliedChange } from '../../replica/raft/actor-tables.ts';
 import type { VerifiedDelta } from '../../replica/raft/actor-texts.ts';
 import type { Change, DeferredText, RecordedChange } from './change-history.ts';
