@@ -21,6 +21,8 @@ export class Compactor {
   readonly #replica: RaftReplica;
   readonly #space: DirectorySpace;
   readonly #watch: DiskWatch;
+  /** The space of all deletions up to this index is reusable. A checkpoint alone can leave them in the journal. */
+  #reclaimedIndex = 0;
   #isReclaiming = false;
   #isStopped = false;
 
@@ -32,7 +34,7 @@ export class Compactor {
 
   /** Forces a checkpoint if the disk is full, because no writes arrive then to trigger one. Call it every second. */
   tick(): void {
-    if (!this.#watch.use.isFull || this.#isReclaiming || this.#hasCheckpointAt(this.#context.commitIndex))
+    if (!this.#watch.use.isFull || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex)
       return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {
@@ -69,6 +71,7 @@ export class Compactor {
       if (this.#isStopped || monotonicMs() > endMs) return false;
     }
     await this.#space.dropGarbage();
+    this.#reclaimedIndex = commitIndex;
     return true;
   }
 
