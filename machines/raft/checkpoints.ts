@@ -69,6 +69,11 @@ export function hastenCheckpoint({ settings, snapshots }: RaftContext): Patch {
   return { snapshots: { ...snapshots, appliedBytes } };
 }
 
+/** Gives up the pending checkpoint, and makes the next one due. */
+export function retryCheckpoint(context: RaftContext): Patch {
+  return hastenCheckpoint({ ...context, snapshots: { ...context.snapshots, checkpointing: null } });
+}
+
 export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readonly RaftEffect[] {
   return checkpoint === null ? NOTHING : [{ type: 'checkpoint', checkpoint }];
 }
@@ -76,7 +81,7 @@ export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readon
 /** Whether this is the checkpoint that is being written. */
 export function isAwaited(
   { snapshots: { checkpointing } }: RaftContext,
-  event: EventOf<RaftEvent, 'checkpoint.durable'>,
+  event: EventOf<RaftEvent, 'checkpoint.durable' | 'checkpoint.skipped'>,
 ): boolean {
   return checkpointing !== null && checkpointing.index === event.index;
 }

@@ -286,6 +286,8 @@ export type RaftEvent =
   | { readonly type: 'checkpoint.requested' }
   /** The checkpoint at `index` is durable. */
   | { readonly type: 'checkpoint.durable'; readonly index: number }
+  /** The checkpoint at `index` was not written, because the disk has no room for it. */
+  | { readonly type: 'checkpoint.skipped'; readonly index: number }
   /** The disk no longer has the checkpoint that `to` is receiving. */
   | { readonly type: 'snapshot.unavailable'; readonly to: string }
   /** An operator wants `to` to lead. `by` is the node that gets the outcome. */
@@ -331,8 +333,8 @@ export type RaftEffect =
       readonly cluster?: string;
     }
   /**
-   * Write the applied state in the background, and answer with `checkpoint.durable`. When this effect is carried out, the
-   * entries up to `checkpoint.index` are applied, and no others.
+   * Write the applied state in the background, and answer with `checkpoint.durable` or `checkpoint.skipped`. When this
+   * effect is carried out, the entries up to `checkpoint.index` are applied, and no others.
    */
   | { readonly type: 'checkpoint'; readonly checkpoint: Checkpoint }
   /** Truncate the beginning of the log on disk, up to the entry at `through`, which is of `term`. */

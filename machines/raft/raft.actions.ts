@@ -79,6 +79,7 @@ export const raftActions = {
 
   // Checkpoints and compaction
   hastenCheckpoint: update(checkpoints.hastenCheckpoint),
+  retryCheckpoint: update(checkpoints.retryCheckpoint),
   compactLog: update(checkpoints.compactLog),
   takeCheckpoint: effects(checkpoints.takeCheckpoint),
   persistCompaction: effects(checkpoints.persistCompaction),
@@ -164,6 +165,7 @@ export const raftGuards = {
   isEstablished: guard(replication.isEstablished),
   isFromPeer: guard('append.response', 'snapshot.response', replication.isFromPeer),
   isAwaited: guard('checkpoint.durable', checkpoints.isAwaited),
+  isSkipped: guard('checkpoint.skipped', checkpoints.isAwaited),
   holdsSnapshot: guard('snapshot.request', receiver.holdsSnapshot),
   completesSnapshot: guard('snapshot.request', receiver.completesSnapshot),
   extendsSnapshot: guard('snapshot.request', receiver.extendsSnapshot),

@@ -114,6 +114,14 @@ export const raftMachine = setup({
       },
       { actions: 'countUnexpected' },
     ],
+    'checkpoint.skipped': [
+      {
+        guard: 'isSkipped',
+        actions: 'retryCheckpoint',
+        description: 'The log is not truncated, and the next checkpoint is due at once.',
+      },
+      { actions: 'countUnexpected' },
+    ],
     'turn.ended': { description: 'Only a leader has something to send at the end of a turn.' },
     'log.durable': { description: 'Only a leader tracks the replication of its entries.' },
     '*': {

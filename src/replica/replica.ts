@@ -50,6 +50,8 @@ export type ReplicaOptions = {
   readonly rywWaitMs: number;
   /** The size of the history of keys, the same on all nodes. Default: none, because Maelstrom's clients cannot watch. */
   readonly historyBytes?: number;
+  /** Whether the disk has room for a checkpoint of the present state. Default: always. */
+  readonly hasRoomForCheckpoint?: () => boolean;
   /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
   readonly requests?: Partial<RequestsSettings>;
   /** Seeds the election timeouts. Nodes may share a seed, because each one mixes in its own name. */

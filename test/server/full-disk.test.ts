@@ -18,11 +18,11 @@ const MIB = 1024 * 1024;
 const PATIENCE = { timeout: 60_000, interval: 100 };
 const VALUE = JSON.stringify('x'.repeat(200_000));
 
-/** Gives a node a file system of 28 MiB. @returns its root; null if it cannot be mounted */
-function mountSmallDisk(cluster: EmbeddedCluster, id: string): string | null {
+/** Gives a node a small file system. @returns its root; null if it cannot be mounted */
+function mountSmallDisk(cluster: EmbeddedCluster, id: string, mib = 28): string | null {
   const root = join(cluster.directory, 'small');
   mkdirSync(root);
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=28m', 'tmpfs', root]).status !== 0) return null;
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', root]).status !== 0) return null;
   onTestFinished(() => void spawnSync('umount', ['--lazy', root]));
   cluster.dataDirs.set(id, join(root, id));
   return root;
@@ -57,7 +57,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   skip,
 }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
-  const root = mountSmallDisk(cluster, 'n2') ?? skip('this user may not mount a file system');
+  const root = mountSmallDisk(cluster, 'n2', 40) ?? skip('this user may not mount a file system');
   const patient = ['--election-timeout-ms', '1500'];
   const etcd = `127.0.0.1:${await freePorts(1)}`;
   await Promise.all([cluster.run('n1', ...patient, '--etcd', etcd), cluster.run('n2', ...patient)]);
@@ -75,11 +75,11 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   };
   await expect.poll(() => fillAndRead(small, '/metrics'), PATIENCE).toContain('actorum_disk_full 1\n');
   await expect.poll(() => fillAndRead(large, '/status'), PATIENCE).toMatch(/"warnings":.*the disk of n2/);
-  // The reserve with its margin takes 15 MiB, and the journals up to 8. The other 5 MiB hold 13 values even if the
+  // The reserve with its margin takes 15 MiB, and the journals up to 8. The other 17 MiB hold 44 values even if the
   // log still has a copy of each.
   await expect
     .poll(() => fillAndRead(large, '/status').then(() => written.length), PATIENCE)
-    .toBeGreaterThan(12);
+    .toBeGreaterThan(40);
   const fillAndPost = async (path: string, request: object) => {
     await fillAndRead(large, '/status');
     return (await ask(`http://${etcd}`, 'POST', path, JSON.stringify(request))).text;
@@ -93,7 +93,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   // Another program takes the rest while the node is down.
   await cluster.stop('n2');
   const other = join(root, 'other');
-  expect(() => writeFileSync(other, Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
+  expect(() => writeFileSync(other, Buffer.alloc(40 * MIB))).toThrow('ENOSPC');
   await cluster.run('n2', ...patient);
   await cluster.ready('n2');
   // A truncation of the log may have freed pages within the database, which take some more values.
@@ -123,6 +123,45 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
     expect(await local.text()).toBe(VALUE);
   }
 });
+
+// The history of keys holds a copy of each deleted value, which a checkpoint once wrote before it freed the original.
+it.for(['leader', 'follower'])(
+  'a %s on a full disk survives the deletion of more than its reserve in one entry',
+  async (role, { skip }) => {
+    const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+    const root = mountSmallDisk(cluster, 'n2', 64) ?? skip('this user may not mount a file system');
+    const options = ['--election-timeout-ms', '1500'];
+    const etcd = `127.0.0.1:${await freePorts(1)}`;
+    await Promise.all([cluster.run('n1', ...options, '--etcd', etcd), cluster.run('n2', ...options)]);
+    await Promise.all(['n1', 'n2'].map((id) => cluster.ready(id)));
+    const url = cluster.url('n1');
+    const leader = role === 'leader' ? 'n2' : 'n1';
+    expect(await runCommand(adminCommand, ['transfer', leader, '--via', url])).toMatchObject({ status: 0 });
+    const put = async (path: string) => (await ask(url, 'PUT', path, VALUE)).status;
+    for (const path of ['/kv/kept', ...Array.from({ length: 120 }, (_, number) => `/kv/a${number}`)])
+      await expect.poll(() => put(path), PATIENCE).toBe(200);
+    // Another program takes all but two MiB, which the journals may still need.
+    const other = join(root, 'other');
+    writeFileSync(other, Buffer.alloc(availableBytes(root) - 2 * MIB));
+
+    // The long comparison makes a checkpoint due with this entry, before the leader can drop the history.
+    const compare = [
+      { key: btoa('kept'), target: 'VALUE', result: 'NOT_EQUAL', value: btoa('y'.repeat(MIB)) },
+    ];
+    const success = [{ request_delete_range: { key: btoa('a'), range_end: btoa('b') } }];
+    const deletion = await ask(`http://${etcd}`, 'POST', '/v3/kv/txn', JSON.stringify({ compare, success }));
+    expect(deletion.text).toContain('"deleted":"120"');
+    const readReusableBytes = async () => {
+      const { text } = await ask(cluster.url('n2'), 'GET', '/metrics');
+      return Number(/^actorum_disk_reusable_bytes (\d+)/m.exec(text)?.[1]);
+    };
+    await expect.poll(readReusableBytes, PATIENCE).toBeGreaterThan(100 * VALUE.length);
+    expect(cluster.log('n2')).not.toContain('No space left');
+    rmSync(other);
+    await expect.poll(() => put('/kv/after'), PATIENCE).toBe(200);
+    expect((await ask(cluster.url('n2'), 'GET', '/kv/kept')).text).toBe(VALUE);
+  },
+);
 
 it('a node starts on a full disk without its ballast, too', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);

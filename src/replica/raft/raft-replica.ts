@@ -16,6 +16,7 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import { impossibility } from '../../../machines/raft/message-validation.ts';
 import { markForwarded } from '../../../machines/raft/reads.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
+import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { adminEventOf } from '../../../machines/requests/forwarding.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
@@ -35,6 +36,8 @@ import { ReplicatedState } from './state-machine.ts';
 const MAX_SESSIONS = 100_000;
 /** The maximum number of read-your-writes reads that may be waiting on one node. Further reads are rejected. */
 const MAX_READERS = 10_000;
+/** How long to wait before the next attempt at a checkpoint for which the disk has no room. */
+const CHECKPOINT_RETRY_MS = 50;
 
 /**
  * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
@@ -58,6 +61,7 @@ export class RaftReplica {
   readonly #streams: Streams;
   readonly #core: RaftCore;
   readonly #state: AppliedState;
+  readonly #hasRoomForCheckpoint: () => boolean;
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
@@ -95,6 +99,7 @@ export class RaftReplica {
       options.handler,
       options.historyBytes,
     );
+    this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
     this.#state = new AppliedState(this.state, ports.disk, {
       onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
       endTurn: () => this.endTurn(),
@@ -335,6 +340,15 @@ export class RaftReplica {
     }
   }
 
+  #takeCheckpoint(checkpoint: Checkpoint): void {
+    if (this.#hasRoomForCheckpoint()) return this.#state.checkpoint(checkpoint);
+    // Without the delay, a leader would start the next checkpoint in the same turn.
+    this.#ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
+      this.#core.tell({ type: 'checkpoint.skipped', index: checkpoint.index });
+      this.endTurn();
+    });
+  }
+
   #carryOut(effect: RaftTask): void {
     switch (effect.type) {
       case 'send':
@@ -346,7 +360,7 @@ export class RaftReplica {
       case 'apply':
         return this.#apply(effect);
       case 'checkpoint':
-        return this.#state.checkpoint(effect.checkpoint);
+        return this.#takeCheckpoint(effect.checkpoint);
       case 'snapshot.send':
         return this.#sendChunk(effect);
       case 'snapshot.end':

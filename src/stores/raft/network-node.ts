@@ -19,6 +19,7 @@ import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
+import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { DiskWatch } from '../disk-watch.ts';
@@ -82,11 +83,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #wire: PeerWire;
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
+  readonly #disk: DiskWatch | null;
   readonly #gate: GrowthGate;
   readonly #founding: Founding;
   readonly #compactor: Compactor | null;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
+  #isFreeingHistory = false;
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
@@ -116,6 +119,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         epochNonce: freshSeed(),
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
+        hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
         settings,
         types,
         store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
@@ -134,6 +138,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { space = null, isManualInit = false } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
+    this.#disk = disk;
     this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, notify });
     this.#gate = new GrowthGate({
       timers,
@@ -146,6 +151,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
       this.#health.countApplied(bytes);
       this.#gate.countApplied(bytes);
+      this.#freeHistory();
       const index = this.replica.state.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
@@ -167,9 +173,25 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Drops the history of keys when it takes more space than a member has left. It holds the deleted values, too. */
   #freeHistory(): void {
-    const roomBytes = this.#health.fullestDisk()?.disk.roomBytes ?? Number.POSITIVE_INFINITY;
-    if (this.status().role === 'leader' && this.keys.history.bytes > Math.max(roomBytes, KEPT_HISTORY_BYTES))
-      void this.#dropHistory();
+    if (this.#isFreeingHistory || this.#historyFits(this.#health.fullestDisk()?.disk)) return;
+    if (this.status().role !== 'leader') return;
+    this.#isFreeingHistory = true;
+    void this.#dropHistory().finally(() => {
+      this.#isFreeingHistory = false;
+    });
+  }
+
+  /**
+   * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
+   * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same.
+   */
+  #hasRoomForCheckpoint(): boolean {
+    this.#disk?.measure();
+    return this.#historyFits(this.#disk?.use);
+  }
+
+  #historyFits(disk: DiskUse | undefined): boolean {
+    return disk === undefined || this.keys.history.bytes <= Math.max(disk.roomBytes, KEPT_HISTORY_BYTES);
   }
 
   #dropHistory(): Promise<Answer> {

@@ -19,6 +19,10 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
   return function takesCheckpoints({ before, event, after, effects, from }) {
     const { context } = after;
     if (event.type === 'checkpoint.requested') bytes = Math.max(bytes, context.settings.checkpointBytes);
+    if (event.type === 'checkpoint.skipped' && event.index === pending?.index) {
+      pending = null;
+      bytes = Math.max(bytes, context.settings.checkpointBytes);
+    }
     const earlierBytes = bytes;
     let taken: Checkpoint | null = null;
     for (const effect of effects) {

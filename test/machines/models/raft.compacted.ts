@@ -169,6 +169,22 @@ export function changing(bounds: Bounds, inputs: readonly RaftInput[]): Model<Ma
   };
 }
 
+/** A single node that requests checkpoints. Its disk sometimes has no room for them. */
+export function skipping(bounds: Bounds): Model<Machine> {
+  const model = raftDomain(bounds, [compacted(['n1'])]);
+  const kinds = [...CAMPAIGN, 'log.durable'];
+  return {
+    ...model,
+    *events(snapshot) {
+      yield* often(snapshot, 1);
+      yield { type: 'checkpoint.requested' };
+      yield { type: 'checkpoint.skipped', index: snapshot.context.snapshots.checkpointing?.index ?? 0 };
+      yield { type: 'checkpoint.skipped', index: 99 };
+      yield* [...model.events(snapshot)].filter(({ type }) => kinds.includes(type));
+    },
+  };
+}
+
 /** Ends of turns and of checkpoint writes. */
 function often({ context }: Snapshot, times: number): Event[] {
   const { checkpointing } = context.snapshots;

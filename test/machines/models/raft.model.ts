@@ -6,7 +6,7 @@ import type { Membership } from '../../../machines/raft/types.ts';
 import type { Model } from '../../../src/testing/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { restored } from '../../support/raft-chart.ts';
-import { abandoning, changing, compacting, sending, sendingInTransfer } from './raft.compacted.ts';
+import { abandoning, changing, compacting, sending, sendingInTransfer, skipping } from './raft.compacted.ts';
 import { type Bounds, raftDomain } from './raft.domain.ts';
 import { isDefended, isHeard } from './raft.parts.ts';
 import { raftReference } from './raft.reference.ts';
@@ -237,6 +237,7 @@ const subject: Subject<Machine> = {
       steps: 400,
     },
     { model: compacting(WIDE), seed: 5, count: some(30), steps: 100 },
+    { model: skipping(WIDE), seed: 5, count: 20, steps: 200 },
     {
       model: changing({ ...MOVING, changes: CHANGES.slice(0, 2) }, [IN_CHANGE, LEAVING, SHRINKING]),
       seed: 7,
@@ -266,6 +267,8 @@ const subject: Subject<Machine> = {
   ],
   equivalent: {
     '(root) checkpoint.durable #2: removed':
+      'without it the root counts the event like any other unhandled one',
+    '(root) checkpoint.skipped #2: removed':
       'without it the root counts the event like any other unhandled one',
     'follower.following vote.request #2: removed':
       'without it the root answers, with the same guard and the same refusal',

@@ -282,6 +282,7 @@ function isUnexpected(event: RaftEvent, part: Part, context: RaftContext): boole
     case 'snapshot.unavailable':
       return !leads(part) || !context.progress[event.to]?.snapshot;
     case 'checkpoint.durable':
+    case 'checkpoint.skipped':
       return context.snapshots.checkpointing?.index !== event.index;
     default:
       return false;
