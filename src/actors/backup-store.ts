@@ -1,7 +1,7 @@
 import type { RestoreOperation } from '../../machines/operations.ts';
 import type { Answer } from './actor-service.ts';
 
-/** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records. */
+/** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records, and may be empty. */
 export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
 
 export type BackupHeader = {

@@ -23,17 +23,21 @@ export type HistoryEntry = { readonly index: number; readonly step: StoredStep }
  * Leaves out the deferred steps whose save is not committed, because they have had no effect. The steps of a shared save
  * have consecutive indexes. If a Raft leader commits only some of them, the first entry of the next term leaves a gap.
  */
-export function* skipUnsavedSteps<
-  Entry extends { readonly index: number; readonly step: Pick<StoredStep, 'cause'> },
->(entries: Iterable<Entry>): Iterable<Entry> {
+export function* skipUnsavedSteps<Entry extends { readonly index: number }>(
+  entries: Iterable<Entry>,
+  lacksSave: (entry: Entry) => boolean,
+): Iterable<Entry> {
   let unsaved: Entry[] = [];
   for (const entry of entries) {
     if (unsaved.at(-1)?.index !== entry.index - 1) unsaved = [];
     unsaved.push(entry);
-    const { cause } = entry.step;
-    const lacksSave = cause.includes('"deferred":true') && JSON.parse(cause).deferred === true;
-    if (!lacksSave) yield* unsaved.splice(0);
+    if (!lacksSave(entry)) yield* unsaved.splice(0);
   }
+}
+
+/** Whether the step with this cause has left its save to a later step. */
+export function isDeferred(cause: StoredStep['cause']): boolean {
+  return cause.includes('"deferred":true') && JSON.parse(cause).deferred === true;
 }
 
 /** The view of a deleted actor, in streams and in the answers to repeated requests. */

@@ -68,3 +68,16 @@ it.each([3, 40])('a backup omits the committed part of a shared save of %i resul
   expect([...(getLeader(restored).actors.history('t', 'a', 0)?.steps() ?? [])]).toHaveLength(count + 1);
   expect(readBackup(restored).outputs).toEqual(outputs);
 });
+
+it('a backup lets other tasks run while it searches a long history', async () => {
+  const machine = setup({}).createMachine({ meta: { history: 100 }, on: { '*': { actions: () => {} } } });
+  const cluster = new RaftCluster(() => machine);
+  await cluster.run();
+  for (let count = 0; count < 30; count += 1) {
+    await cluster.send('a', 'x'.repeat(100_000));
+    await cluster.run();
+  }
+  const [first] = backupPages(getLeader(cluster).replica.state.items.freeze(null));
+  expect(first).toEqual([]);
+  readBackup(cluster);
+});

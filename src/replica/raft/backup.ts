@@ -7,8 +7,8 @@ import { createRecordEncoder, EXPIRY, loadClientRecord, REQUESTS } from './idemp
 import { encodeKey, type KeyItem, keyOf, nameOfKey, OTHER_KEYS, STRING_KEYS } from './key-registers.ts';
 import { LEASED, LEASES, type LeaseItem, moveKey } from './keys/leases.ts';
 import { OUTBOX } from './outbox-tables.ts';
-import type { FrozenItems, StateItems } from './state-items.ts';
-import { createUnsavedFilter } from './unsaved-steps.ts';
+import { type FrozenItems, type StateItems, scanInSlices } from './state-items.ts';
+import { UnsavedSteps } from './unsaved-steps.ts';
 
 /** This module converts the replicated state to backup records, and restores the state from such records. */
 
@@ -20,30 +20,34 @@ const PAGE = { items: 500, characters: 256 * 1024 } as const;
 /** The maximum number of items per key prefix that one `abort` operation scans. Later operations do the rest. */
 export const ABORTED_ITEMS = 1000;
 
-/** Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. */
+/**
+ * Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. During
+ * long work without output it yields empty pages, so that the caller can let other tasks run.
+ */
 export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
   const encodeClient = createRecordEncoder(items);
-  const omitUnsaved = createUnsavedFilter(items);
+  const unsaved = new UnsavedSteps(items);
   for (const prefix of PREFIXES) {
-    for (let after: string | null = null, isLast = false; !isLast; ) {
-      const page: string[] = [];
-      let characters = 0;
-      isLast = true;
-      for (const item of items.scan(prefix, after)) {
-        const records = prefix === REQUESTS ? [encodeClient(...item)] : toRecords(item, items);
-        // This prefix belongs to an index, which is not part of a backup.
-        if (records === null) break;
-        for (const record of records.flatMap(omitUnsaved)) {
-          const text = JSON.stringify(record);
-          page.push(text);
-          characters += text.length;
-        }
-        after = item[0].slice(prefix.length);
-        isLast = page.length < PAGE.items && characters < PAGE.characters;
-        if (!isLast) break;
+    let page: string[] = [];
+    let characters = 0;
+    for (const item of scanInSlices(items, prefix)) {
+      const records = prefix === REQUESTS ? [encodeClient(...item)] : toRecords(item, items);
+      // This prefix belongs to an index, which is not part of a backup.
+      if (records === null) break;
+      for (const record of records) {
+        if ('actor' in record) yield* unsaved.find(record.actor);
+        const saved = unsaved.omitFrom(record);
+        if (saved === null) continue;
+        const text = JSON.stringify(saved);
+        page.push(text);
+        characters += text.length;
       }
-      if (page.length > 0) yield page;
+      if (page.length < PAGE.items && characters < PAGE.characters) continue;
+      yield page;
+      page = [];
+      characters = 0;
     }
+    if (page.length > 0) yield page;
   }
 }
 

@@ -234,6 +234,26 @@ export type FrozenItems = {
   close(): void;
 };
 
+/** `scanInSlices` reads up to this many items at a time, or about this many bytes. */
+const SLICE = { items: 500, bytes: 256 * 1024 } as const;
+
+/** Scans like `FrozenItems.scan`, but keeps no cursor open. So the live state may change between any two items. */
+export function* scanInSlices(items: FrozenItems, prefix: string): Iterable<StateItem> {
+  for (let after: string | null = null, isLast = false; !isLast; ) {
+    const slice: StateItem[] = [];
+    let bytes = 0;
+    isLast = true;
+    for (const item of items.scan(prefix, after)) {
+      slice.push(item);
+      bytes += estimateSize(item[1]);
+      after = item[0].slice(prefix.length);
+      isLast = slice.length < SLICE.items && bytes < SLICE.bytes;
+      if (!isLast) break;
+    }
+    yield* slice;
+  }
+}
+
 /**
  * Reports whether the error signals corrupt data on disk. It checks the name instead of using
  * `instanceof StorageError`, because each bundle has its own copy of that class.

@@ -14,7 +14,7 @@ import { answerText, nameOf } from '../../actors/model/record.ts';
 import type { CountGroup } from '../../protocol/actor-lists.ts';
 import { applyDelta } from '../../protocol/delta.ts';
 import type { StoredActor } from '../../protocol/stored-actors.ts';
-import { DELETED_VIEW, skipUnsavedSteps } from '../../protocol/stored-actors.ts';
+import { DELETED_VIEW, isDeferred, skipUnsavedSteps } from '../../protocol/stored-actors.ts';
 import type { ActorGroup, ActorTables, AppliedChange } from '../../replica/raft/actor-tables.ts';
 import type { VerifiedDelta } from '../../replica/raft/actor-texts.ts';
 import type { Change, DeferredText, RecordedChange } from './change-history.ts';
@@ -72,7 +72,10 @@ export class NodeActors {
     const name = nameOf(type, id);
     if (this.#tables.get(name) === null) return null;
     const history = this.#tables.history(name, after);
-    return { ...history, steps: () => skipUnsavedSteps(history.steps()) };
+    return {
+      ...history,
+      steps: () => skipUnsavedSteps(history.steps(), ({ step }) => isDeferred(step.cause)),
+    };
   }
 
   /** Lists the undelivered messages between actors, sorted by id, starting after the id `after`. */
