@@ -27,7 +27,9 @@ function renderBlock(block, renderTerm) {
   const [title, ...lines] = block.split('\n');
   if (!lines[0]?.startsWith('  ')) return renderText(block);
 
-  const heading = `## ${renderText(title.replace(/:$/, ''))}`;
+  // The search index cuts a heading off at its first link, so a link to a guide goes below the heading.
+  const [, name, guide] = title.match(/^(.*?)(?: \((docs\/\S+)\))?:?$/);
+  const heading = `## ${renderText(name)}${guide ? `\n\nSee ${renderText(guide)}.` : ''}`;
   const body = lines.join('\n');
   const isList = !body.startsWith('  npx ') && body.replace(ENTRY, '').trim() === '';
   if (!isList) return `${heading}\n\n${renderCode(body)}`;
