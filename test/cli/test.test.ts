@@ -211,7 +211,7 @@ test('the leader is learned from the traffic, and cut off when that is asked for
   const { text, results } = await tested('leader', [...args, ...LOW_RATE]);
   expect(results.leaderships.map(({ node, term }) => [node, term])).toEqual([['n3', 7]]);
   expect(text).toContain('n3 leads, term 7');
-  expect(text).toMatch(/partition: n3 (\(it leads\) )?\| /);
+  expect(text).toMatch(/partition: n3 (\(leader\) )?\| /);
 });
 
 test('wrong usage is told in one line, before the run', async () => {

@@ -280,9 +280,9 @@ export class FaultScheduler {
   }
 }
 
-/** `n3 (it leads): 350 ms longer`. A text that already names the nodes is used alone. */
+/** `n3 (leader): 350 ms longer`. A text that already names the nodes is used alone. */
 function describe({ nodes, text = '' }: InjectedFault, leader: string | undefined): string {
-  const names = nodes.map((name) => (name === leader ? `${name} (it leads)` : name)).join(', ');
+  const names = nodes.map((name) => (name === leader ? `${name} (leader)` : name)).join(', ');
   if (text === '' || names === '') return names + text;
   return nodes.every((name) => text.includes(name)) ? text : `${names}: ${text}`;
 }

@@ -34,7 +34,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(results.faults.every(({ fault, fromMs, toMs }) => fault === 'kill' && Number(toMs) > fromMs)).toBe(
       true,
     );
-    expect(text).toContain('kill: n1 (it leads)');
+    expect(text).toContain('kill: n1 (leader)');
     // A client that asked a node that was down does not know whether its write happened.
     const writes = history.filter(
       ({ f, type, error }) => f === 'write' && type !== 'ok' && error === 'no answer',
