@@ -135,10 +135,22 @@ export class HealthMonitor {
   /** Counts the size of applied log entries. If they have filled the disk, the other members are told at once. */
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
+    this.#updateDisk((disk) => disk.countWritten(bytes));
+  }
+
+  /** Measures this node's disk now; undefined without a data directory. */
+  measureDisk(): DiskUse | undefined {
+    this.#updateDisk((disk) => disk.measure());
+    return this.#host.disk?.use;
+  }
+
+  /** Sends a report at once if the update finds that the disk has become full, or has room again. */
+  #updateDisk(update: (disk: DiskWatch) => void): void {
     const { disk } = this.#host;
-    const wasFull = disk?.use.isFull;
-    disk?.countWritten(bytes);
-    if (disk?.use.isFull !== wasFull) this.sendReport();
+    if (disk === null) return;
+    const wasFull = disk.use.isFull;
+    update(disk);
+    if (disk.use.isFull !== wasFull) this.sendReport();
   }
 
   /** Returns the reachable member with the least free disk space, or null if no member has a data directory. */

@@ -83,7 +83,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #wire: PeerWire;
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
-  readonly #disk: DiskWatch | null;
   readonly #gate: GrowthGate;
   readonly #founding: Founding;
   readonly #compactor: Compactor | null;
@@ -138,7 +137,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { space = null, isManualInit = false } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
-    this.#disk = disk;
     this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, notify });
     this.#gate = new GrowthGate({
       timers,
@@ -186,8 +184,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
    * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same.
    */
   #hasRoomForCheckpoint(): boolean {
-    this.#disk?.measure();
-    return this.#historyFits(this.#disk?.use);
+    return this.#historyFits(this.#health.measureDisk());
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
