@@ -121,8 +121,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} events wait for actors that are slow, suspended, paused or not created."
-      - alert: ActorumUndeliveredEvents
-        expr: sum by (job) (actorum_undelivered_events) > 0
+      - alert: ActorumDeadLetters
+        expr: sum by (job) (actorum_dead_letters) > 0
         for: 30m
         labels: { severity: warning }
         annotations:

@@ -89,7 +89,7 @@ async function createActors({ ask }: GoldenNode): Promise<void> {
   await ask('POST', '/actors/t/job', { type: 'START' });
   await ask('POST', '/actors/t/job', { type: 'ADD' }, IDEMPOTENT);
   await ask('POST', '/actors/t/job', { type: 'ADD' });
-  await eventually(async () => assert.ok((await ask('GET', '/actors/t/inbox')).undelivered));
+  await eventually(async () => assert.ok((await ask('GET', '/actors/t/inbox')).deadLetters));
 }
 
 /** Both directories have the same data: one as log entries, and one as the items of a checkpoint. */

@@ -81,7 +81,11 @@ export function answerReplies(
  */
 function isPlainSuccess({ type }: ClientOutcome): boolean {
   return (
-    type === 'read_ok' || type === 'write_ok' || type === 'cas_ok' || type === 'send_ok' || type === 'look_ok'
+    type === 'read_ok' ||
+    type === 'write_ok' ||
+    type === 'cas_ok' ||
+    type === 'send_ok' ||
+    type === 'read_actor_ok'
   );
 }
 
@@ -102,14 +106,18 @@ export function outcomeFields(outcome: ClientOutcome): Body {
         ...JSON.parse(withoutTypes(outcome.view)),
         emitted: JSON.parse(withoutTypes(outcome.emitted)),
       };
-    case 'look_ok':
-      return { type: outcome.type, ...JSON.parse(withoutTypes(outcome.view ?? '{}')), takes: outcome.takes };
+    case 'read_actor_ok':
+      return {
+        type: outcome.type,
+        ...JSON.parse(withoutTypes(outcome.view ?? '{}')),
+        accepts: outcome.accepts,
+      };
     case 'delete_ok':
     case 'txn_ok':
     case 'lease_ok':
     case 'read_lease_ok':
     case 'compact_ok':
-    case 'forget_ok':
+    case 'expire_keys_ok':
     case 'restore_ok':
     case 'step_attempt':
       return { type: outcome.type };

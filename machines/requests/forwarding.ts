@@ -120,7 +120,7 @@ type Group = { readonly origin: Incarnation; readonly outcomes: ForwardedOutcome
 /** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
 function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {
   const bytes =
-    room === undefined && (outcome.type === 'read_ok' || outcome.type === 'look_ok')
+    room === undefined && (outcome.type === 'read_ok' || outcome.type === 'read_actor_ok')
       ? outcomeBytes(outcome)
       : 0;
   return bytes < LARGE_BYTES ? outcome : { type: 'read_large', bytes };
@@ -131,6 +131,6 @@ function outcomeBytes(outcome: LeaderOutcome): number {
   if (outcome.type === 'txn_ok') return 100 + outcome.result.length;
   if (outcome.type === 'call_ok') return 100 + lengthOf(outcome.body);
   if (outcome.type === 'send_ok') return 100 + outcome.view.length + outcome.emitted.length;
-  if (outcome.type === 'look_ok') return 100 + (outcome.view?.length ?? 0);
+  if (outcome.type === 'read_actor_ok') return 100 + (outcome.view?.length ?? 0);
   return 100 + (outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0);
 }

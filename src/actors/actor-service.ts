@@ -26,7 +26,7 @@ export type ActorService = {
   hasOtherCode?(type: string): boolean;
   /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
   request(op: ActorOperation, bytes: number): Promise<Answer>;
-  /** Reads an actor. The outcome is `look_ok` or an error. The returned index can be passed to `watch`. */
+  /** Reads an actor. The outcome is `read_actor_ok` or an error. The returned index can be passed to `watch`. */
   read(type: string, id: string, seen: number | null): Promise<Answer>;
   /** Reads an actor's stored row, which is null if it does not exist. The read is linearizable. */
   readRow(type: string, id: string): Promise<{ readonly row: ActorRow | null; readonly index: number }>;

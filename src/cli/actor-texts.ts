@@ -136,7 +136,7 @@ const SHOWN_FRAMES = 10;
 
 /** Answers why an actor is in its state. @param steps its latest ones */
 export function explanationText(title: string, snapshot: ExplainedSnapshot, steps: readonly Step[]): string {
-  const { status, since, error, stack, timers, invocations, takes, version, context, output } = snapshot;
+  const { status, since, error, stack, timers, invocations, accepts, version, context, output } = snapshot;
   const isHalted = status === 'paused' || status === 'error';
   const frames = innerFrames(stack, SHOWN_FRAMES).map((frame) => `  ${frame}`);
   const timerText = ({ event, due, child }: (typeof timers)[number]) => {
@@ -148,8 +148,8 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
     ['since', since === null ? [] : [`${age(since)} ago (${utcText(since)})`]],
     ['invocations', invocations.flatMap((one) => invocationLines(one, isHalted))],
     ['timers', timers.map(timerText)],
-    ['dead letters', undeliveredLines(snapshot)],
-    ['accepts', status === 'active' ? [takes.join(', ') || 'no events'] : []],
+    ['dead letters', deadLetterLines(snapshot)],
+    ['accepts', status === 'active' ? [accepts.join(', ') || 'no events'] : []],
     ['version', version === null ? [] : [version]],
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
     ['output', output === undefined ? [] : [shortened(JSON.stringify(output), 2000)]],
@@ -163,13 +163,13 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
 }
 
 /** `--json` has more. */
-const SHOWN_UNDELIVERED = 10;
+const SHOWN_DEAD_LETTERS = 10;
 
-function undeliveredLines({ undelivered, undeliveredCount }: ExplainedSnapshot): readonly string[] {
-  const lines = undelivered
-    .slice(0, SHOWN_UNDELIVERED)
+function deadLetterLines({ deadLetters, deadLetterCount }: ExplainedSnapshot): readonly string[] {
+  const lines = deadLetters
+    .slice(0, SHOWN_DEAD_LETTERS)
     .map(({ from, event }) => `${event.type} from ${from}`);
-  const more = undeliveredCount - lines.length;
+  const more = deadLetterCount - lines.length;
   return more > 0 ? [...lines, `and ${formatNumber(more)} more`] : lines;
 }
 

@@ -183,12 +183,12 @@ class Check {
     const reason = this.#sandbox.as({ actor: message.to, id: 0 }, explain);
     if (reason === undefined) return;
     // This deploy did not cause an existing dead letter, so that must not block it.
-    this.wouldAddDeadLetters ||= !message.isUndelivered;
+    this.wouldAddDeadLetters ||= !message.isDeadLetter;
     const [type, id] = splitName(message.to);
     this.unknown.add(
       type,
       { id, version: null },
-      message.isUndelivered ? `${reason} (already a dead letter)` : reason,
+      message.isDeadLetter ? `${reason} (already a dead letter)` : reason,
     );
   }
 }

@@ -150,7 +150,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * await order.send({ type: 'PAID' }, { idempotencyKey: webhook.id });
    * @returns the snapshot after the event, with the events that the actor emitted
    * @throws RequestFailed with status 409 if the actor refuses the event in its state. The error has the state as
-   *   `value`, and the types of events that it takes as `takes`.
+   *   `value`, and the types of events that it accepts as `accepts`.
    * @throws TypeError if the event has a value that cannot be sent, such as a function
    */
   async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
@@ -275,7 +275,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     await this.#change('delete', 'DELETE', {}, options);
   }
 
-  /** Deletes the actor's dead letters, which `getSnapshot` lists as `undelivered`. */
+  /** Deletes the actor's dead letters, which `getSnapshot` lists as `deadLetters`. */
   async discard(options: SendOptions = {}): Promise<void> {
     await this.#repair('discard', {}, options);
   }

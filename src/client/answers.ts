@@ -96,7 +96,9 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
  * answer comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
 export function refusal(request: Request, { status, header, body }: Answer): Failure {
-  const { text, applied, value, takes, issues, filling } = (body ?? {}) as { readonly [name: string]: Json };
+  const { text, applied, value, accepts, issues, filling } = (body ?? {}) as {
+    readonly [name: string]: Json;
+  };
   const isFromNode = applied === false || applied === 'unknown';
   const isCertain = request.method === 'GET' || applied === false;
   const seconds = status === 429 ? Number(header('retry-after')) : 0;
@@ -114,7 +116,7 @@ export function refusal(request: Request, { status, header, body }: Answer): Fai
     reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     // No other node has an index that is being filled, and the fill can take minutes.
     isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
-    ...(Array.isArray(takes) ? { refusal: { value, takes: takes as string[] } } : {}),
+    ...(Array.isArray(accepts) ? { refusal: { value, accepts: accepts as string[] } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };
 }

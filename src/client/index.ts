@@ -66,11 +66,11 @@ export { type Issue, RequestFailed } from './request-failed.ts';
 export type { Siblings } from './siblings.ts';
 export type {
   ActorSnapshot,
+  DeadLetter,
   ExplainedSnapshot,
   HistoryStep,
   OpenInvocation,
   PendingTimer,
-  UndeliveredEvent,
 } from './snapshots.ts';
 export type {
   Comparison,

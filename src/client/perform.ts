@@ -165,7 +165,7 @@ export async function perform(
       const isDecided =
         idempotencyKey === undefined &&
         !result.isTransient &&
-        (result.status === 412 || result.refusal?.takes !== undefined);
+        (result.status === 412 || result.refusal?.accepts !== undefined);
       mayBeApplied = !isDecided && (mayBeApplied || result.applied === 'unknown');
       const isFinal = isUnrepeatable && mayBeApplied;
       last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };

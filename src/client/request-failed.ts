@@ -1,7 +1,7 @@
 import { isRequestType } from '../../machines/durable/requests.ts';
 
 /** Why an actor refused an event. */
-export type Refusal = Partial<Pick<RequestFailed, 'value' | 'takes' | 'issues'>>;
+export type Refusal = Partial<Pick<RequestFailed, 'value' | 'accepts' | 'issues'>>;
 
 /** A schema validation error in an event or input, with its path. */
 export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
@@ -35,7 +35,7 @@ export class RequestFailed extends Error {
   /** If an actor refused an event: its current state value. */
   readonly value: unknown;
   /** If an actor refused an event: the event types that its current state accepts. */
-  readonly takes: readonly string[] | undefined;
+  readonly accepts: readonly string[] | undefined;
   /** The validation errors, if an event or input did not match its schema (status 400). */
   readonly issues: readonly Issue[] | undefined;
 
@@ -57,7 +57,7 @@ export class RequestFailed extends Error {
     this.node = node;
     this.attempts = attempts;
     this.value = details.refusal?.value;
-    this.takes = details.refusal?.takes;
+    this.accepts = details.refusal?.accepts;
     this.issues = details.refusal?.issues;
   }
 }

@@ -36,7 +36,7 @@ export type BackupRecord =
       readonly before: number;
       readonly step: EncodedStep;
     }
-  /** An event in the outbox, waiting or undelivered, with its position in its commit. */
+  /** An event in the outbox, waiting or a dead letter, with its position in its commit. */
   | { readonly message: OutboxMessage; readonly index: number; readonly place: number }
   /**
    * The idempotency records of a client: `floor` is its `ackedBelow`, and `results` has the stored result of each number.

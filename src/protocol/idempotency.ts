@@ -56,7 +56,7 @@ export const ERASED = {
     type: 'error',
     code: ERROR.abort,
     text: 'the actor has refused this request, and was deleted later',
-    refusal: { value: null, takes: [] },
+    refusal: { value: null, accepts: [] },
   },
 } as const satisfies Record<string, Outcome>;
 

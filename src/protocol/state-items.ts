@@ -63,7 +63,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
   ['waiting/', v.tuple([count, v.string()])],
-  ['undelivered/', v.tuple([count, v.string()])],
+  ['dead-letters/', v.tuple([count, v.string()])],
   ['keyed/', v.tuple([count, v.string()])],
   ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count])])],
 ];

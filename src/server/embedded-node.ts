@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { EventFromLogic } from 'xstate';
-import { encodeIdempotencyKey } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { HttpError } from '../actors/model/errors.ts';
@@ -45,10 +44,10 @@ export class ActorCallFailed extends Error {
    */
   readonly applied: false | 'unknown';
   /**
-   * If the actor rejected an event, `value` is its current state value, and `takes` lists the event types it accepts.
+   * If the actor rejected an event, `value` is its current state value, and `accepts` lists the event types it accepts.
    */
   readonly value?: unknown;
-  readonly takes?: readonly string[];
+  readonly accepts?: readonly string[];
   /** The validation errors, if the event or input did not match its schema. */
   readonly issues?: readonly Issue[];
 
@@ -225,9 +224,7 @@ async function call(
   const { body } = await callAsApplication(service, (caller) =>
     callActor(caller, {
       ...given,
-      ...(idempotencyKey === undefined
-        ? {}
-        : { once: encodeIdempotencyKey(parseIdempotencyKey(idempotencyKey)) }),
+      ...(idempotencyKey === undefined ? {} : { idempotencyKey: parseIdempotencyKey(idempotencyKey) }),
       ...(ifIndex === undefined ? {} : { ifIndex: parseIndex(String(ifIndex), 'ifIndex') ?? 0 }),
     }),
   );

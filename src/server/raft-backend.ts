@@ -83,7 +83,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       // leader can migrate it, so the read is then sent to the leader.
       const outcome = seen === null ? null : actors.readActor(actor, id);
       if (outcome !== null) return { outcome, index: revision() };
-      return node.request({ type: 'look', actor, id }, id.length + ENVELOPE_BYTES);
+      return node.request({ type: 'read_actor', actor, id }, id.length + ENVELOPE_BYTES);
     },
     async readRow(type, id) {
       await awaitReadable(node, null);

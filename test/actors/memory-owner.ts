@@ -274,11 +274,11 @@ export class MemoryOwner {
         onScan = done;
         later(() => done(names, arrivals));
       },
-      readMessages: ({ to, isUndelivered, after, limit }, done) => {
+      readMessages: ({ to, isDeadLetter, after, limit }, done) => {
         const all = [...this.outbox.values()];
         const messages = all
           .slice(all.findIndex(({ id }) => id === after) + 1)
-          .filter((one) => one.to === to && (one.isUndelivered === true) === isUndelivered);
+          .filter((one) => one.to === to && (one.isDeadLetter === true) === isDeadLetter);
         later(() => done(messages.slice(0, limit)));
       },
       find: (type, select, after, limit, done) => {
@@ -314,10 +314,10 @@ export class MemoryOwner {
     else if (row !== undefined)
       this.rows.set(name, [emitted === undefined ? (this.rows.get(name)?.[0] ?? 0) : index, row]);
     for (const message of this.outbox.values()) {
-      const { id, to, isUndelivered } = message;
+      const { id, to, isDeadLetter } = message;
       if (kept.includes(id))
-        this.outbox.set(id, { ...message, isUndelivered: true, ...(isRefused && { isRefused }) });
-      else if (to === name && (discarded === 'all' || (discarded && isUndelivered))) this.outbox.delete(id);
+        this.outbox.set(id, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) });
+      else if (to === name && (discarded === 'all' || (discarded && isDeadLetter))) this.outbox.delete(id);
     }
     for (const message of sent) this.outbox.set(message.id, message);
     for (const id of taken) this.outbox.delete(id);

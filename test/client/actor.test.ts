@@ -66,13 +66,13 @@ test('an event that the state does not take is refused, with what it takes', asy
   const error = await refused().catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(RequestFailed);
   expect((error as Error).stack, 'the stack leads to the caller').toMatch(/at (async )?refused/);
-  expect(error).toMatchObject({ status: 409, applied: false, value: 'paid', takes: ['SHIP', 'CANCEL'] });
+  expect(error).toMatchObject({ status: 409, applied: false, value: 'paid', accepts: ['SHIP', 'CANCEL'] });
   expect(String(error)).toContain(
     '409 order refused is paid: it accepts SHIP, CANCEL, not RETURN. It was not',
   );
   await actor.send({ type: 'SHIP' }, { ifUnchanged: paid });
   const late = actor.send({ type: 'RETURN' }, { ifUnchanged: paid });
-  await expect(late).rejects.toMatchObject({ status: 412, applied: false, takes: undefined });
+  await expect(late).rejects.toMatchObject({ status: 412, applied: false, accepts: undefined });
 });
 
 test('events arrive in the order of the calls, also after one that is refused', async () => {

@@ -298,7 +298,7 @@ test('events keep their order through an outage, each is applied once, and no sn
   await eventually(() => lengths).toEqual([1, 2, 3, 4]);
   expect(ref.getSnapshot().context.items).toEqual(['other', 1, 2, 3]);
   expect(refused).toMatchObject([
-    { event: { type: 'UNKNOWN' }, error: { status: 409, takes: ['ADD', 'BREAK'] } },
+    { event: { type: 'UNKNOWN' }, error: { status: 409, accepts: ['ADD', 'BREAK'] } },
   ]);
 });
 

@@ -26,7 +26,7 @@ const send = (id: string, type: string): ClientOperation => ({
 });
 
 const OPERATIONS: readonly ClientOperation[] = [
-  { type: 'write', key: 'a', value: 1, once: { series: 'client', number: 1, floor: 0 } },
+  { type: 'write', key: 'a', value: 1, idempotencyKey: { clientId: 'client', number: 1, ackedBelow: 0 } },
   { type: 'read', key: 'a' },
   { type: 'delete', key: 'a' },
   { type: 'lease', action: 'grant', id: '7', ttlMs: 3_600_000 },
@@ -37,7 +37,7 @@ const OPERATIONS: readonly ClientOperation[] = [
   send('job', 'START'),
   send('job', 'ADD'),
   send('job', 'UNKNOWN'),
-  { type: 'look', actor: 't', id: 'job' },
+  { type: 'read_actor', actor: 't', id: 'job' },
 ];
 
 async function recordRaft(): Promise<string[]> {

@@ -68,7 +68,7 @@ async function expectActors({ ask }: GoldenNode): Promise<void> {
   expect(await ask('GET', '/actors/t?where.added=2&state=working')).toMatchObject({ items: [{ id: 'job' }] });
   await expect
     .poll(() => ask('GET', '/actors/t/inbox'), PATIENT)
-    .toMatchObject({ undelivered: [{ from: 't/job', event: { type: 'UNKNOWN' } }] });
+    .toMatchObject({ deadLetters: [{ from: 't/job', event: { type: 'UNKNOWN' } }] });
   await ask('POST', '/actors/t/paused/resume', {});
   await expect.poll(() => ask('GET', '/actors/t/paused'), PATIENT).toMatchObject({ context: { added: 1 } });
 }

@@ -318,7 +318,7 @@ describe('batches', () => {
         { value: { value: i } },
         { reason: { status: 412, applied: false } },
         { value: { context: { last: { at: new Date(i) } } } },
-        { reason: { status: 409, takes: ['ADD', 'CLEAR', 'INNER'] } },
+        { reason: { status: 409, accepts: ['ADD', 'CLEAR', 'INNER'] } },
       ]),
     );
     const reads = await Promise.all([

@@ -68,7 +68,8 @@ export class MemoryNode implements ServedNode {
     await this.stepper;
     const failure = this.failures.shift();
     if (failure !== undefined) return { outcome: { type: 'error', ...failure }, index: null };
-    const name = 'once' in op ? JSON.stringify([op.once?.series, op.once?.number]) : '';
+    const name =
+      'idempotencyKey' in op ? JSON.stringify([op.idempotencyKey?.clientId, op.idempotencyKey?.number]) : '';
     const earlier = this.#once.get(name);
     if (earlier !== undefined) return earlier;
     const answer = this.#carryOut(op);

@@ -56,7 +56,7 @@ it('runs machines inside another program, and remembers them', async () => {
     code: 14,
     applied: false,
     value: 'paid',
-    takes: ['SHIP', 'CANCEL'],
+    accepts: ['SHIP', 'CANCEL'],
   });
 });
 

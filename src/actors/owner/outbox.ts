@@ -86,25 +86,25 @@ export class Outbox {
     return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
   }
 
-  /** The total number of messages waiting for delivery, and the total number of dead letters (`undelivered`). */
-  get counts(): { readonly waiting: number; readonly undelivered: number } {
-    const counts = { waiting: 0, undelivered: 0 };
-    for (const { waiting, undelivered } of this.#mailboxes.values()) {
+  /** The total number of messages waiting for delivery, and the total number of dead letters. */
+  get counts(): { readonly waiting: number; readonly deadLetters: number } {
+    const counts = { waiting: 0, deadLetters: 0 };
+    for (const { waiting, deadLetters } of this.#mailboxes.values()) {
       counts.waiting += waiting;
-      counts.undelivered += undelivered;
+      counts.deadLetters += deadLetters;
     }
     return counts;
   }
 
   /** Adds newly stored messages to their receivers' counts, and starts delivering them. */
   add(arrivals: readonly MailboxCounts[]): void {
-    for (const { to, waiting, characters, undelivered } of arrivals) {
+    for (const { to, waiting, characters, deadLetters } of arrivals) {
       const mailbox = this.#mailboxes.get(to) ?? createMailbox(to);
       this.#mailboxes.set(to, mailbox);
       mailbox.waiting += waiting;
       mailbox.characters += characters;
-      mailbox.undelivered += undelivered;
-      mailbox.hasUntried ||= undelivered > 0;
+      mailbox.deadLetters += deadLetters;
+      mailbox.hasUntried ||= deadLetters > 0;
       this.#schedule(mailbox);
     }
     this.#fill();
@@ -116,7 +116,7 @@ export class Outbox {
   }
 
   hasDeadLetters(name: string): boolean {
-    return (this.#mailboxes.get(name)?.undelivered ?? 0) > 0;
+    return (this.#mailboxes.get(name)?.deadLetters ?? 0) > 0;
   }
 
   /** Reports whether a dead letter must not reach its receiver, because it was refused and no `retry` is under way. */
@@ -151,7 +151,7 @@ export class Outbox {
       mailbox ??= createMailbox(name);
       this.#mailboxes.set(name, mailbox);
       // If the deleted actor was blocked, drop its waiting messages too. They would recreate it and block it again.
-      const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'undelivered';
+      const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'deadLetters';
       if (isDeletion) this.#logLoss(mailbox, discarded);
       mailbox.discards += 1;
       mailbox.isBlocked = false;
@@ -180,7 +180,7 @@ export class Outbox {
       window.open -= 1;
       if (window.open === 0) this.#close(mailbox);
     } else {
-      Object.assign(mailbox, { undelivered: 0, hasUntried: false, isRetrying: false, tried: null });
+      Object.assign(mailbox, { deadLetters: 0, hasUntried: false, isRetrying: false, tried: null });
       if (change.discarded === 'all') Object.assign(mailbox, { waiting: 0, characters: 0 });
       mailbox.discards -= 1;
     }
@@ -208,9 +208,9 @@ export class Outbox {
     }
     if (result.kind !== 'deadLetter') return { taken: [message.id] };
     this.#log(mailbox, message, result.reason);
-    if (message.isUndelivered) mailbox.tried = message.id;
+    if (message.isDeadLetter) mailbox.tried = message.id;
     if (result.isRefused && !message.isRefused) return { kept: [message.id], isRefused: true };
-    return message.isUndelivered ? null : { kept: [message.id] };
+    return message.isDeadLetter ? null : { kept: [message.id] };
   }
 
   #log(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
@@ -224,8 +224,8 @@ export class Outbox {
     this.#host.notify({ kind: 'dead letter', actor: to, text });
   }
 
-  #logLoss({ to, waiting, undelivered }: Mailbox, discarded: MailboxChange['discarded']): void {
-    const count = undelivered + (discarded === 'all' ? waiting : 0);
+  #logLoss({ to, waiting, deadLetters }: Mailbox, discarded: MailboxChange['discarded']): void {
+    const count = deadLetters + (discarded === 'all' ? waiting : 0);
     if (count === 0) return;
     const text = `${formatName(to)} is deleted with ${counted(count, 'dead letter')}`;
     this.#host.notify({ kind: 'dead letter', actor: to, text });
@@ -244,7 +244,7 @@ export class Outbox {
       return;
     }
     this.#ready.delete(mailbox);
-    if (!isBusy && mailbox.waiting + mailbox.undelivered === 0) this.#mailboxes.delete(mailbox.to);
+    if (!isBusy && mailbox.waiting + mailbox.deadLetters === 0) this.#mailboxes.delete(mailbox.to);
   }
 
   /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store answers synchronously. */
@@ -262,15 +262,15 @@ export class Outbox {
   #open(mailbox: Mailbox): void {
     if (mailbox.isRetryDue)
       Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
-    const { to, hasUntried: isUndelivered, tried } = mailbox;
-    const count = isUndelivered ? mailbox.undelivered : mailbox.waiting;
+    const { to, hasUntried: isDeadLetter, tried } = mailbox;
+    const count = isDeadLetter ? mailbox.deadLetters : mailbox.waiting;
     const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
     const characters = Math.ceil(this.#free.characters * WINDOW_SHARE);
     const window: Window = { open: 0, messages: 0, characters: 0, isHolding: false };
     mailbox.window = window;
-    this.#resize(window, limit, isUndelivered ? characters : estimateSize(mailbox, limit, characters));
-    const after = isUndelivered ? tried : null;
-    this.#store.readMessages({ to, isUndelivered, after, limit, characters }, (messages) => {
+    this.#resize(window, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
+    const after = isDeadLetter ? tried : null;
+    this.#store.readMessages({ to, isDeadLetter, after, limit, characters }, (messages) => {
       if (mailbox.window !== window) return;
       window.open = messages.length;
       const size = messages.reduce((sum, { event }) => sum + event.length, 0);
@@ -280,7 +280,7 @@ export class Outbox {
       if (messages.length === 0) {
         Object.assign(
           mailbox,
-          isUndelivered ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
+          isDeadLetter ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
         );
         this.#close(mailbox);
         this.#schedule(mailbox);
@@ -307,7 +307,7 @@ function createMailbox(to: string): Mailbox {
     to,
     waiting: 0,
     characters: 0,
-    undelivered: 0,
+    deadLetters: 0,
     hasUntried: false,
     tried: null,
     isRetryDue: false,
@@ -327,11 +327,11 @@ function estimateSize({ waiting, characters }: Mailbox, limit: number, share: nu
 /** Updates the counts after a committed delivery. They are clamped at 0, because a discard may have reset them. */
 function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }: MailboxChange): void {
   if (taken === undefined && kept === undefined) return;
-  if (message.isUndelivered) {
-    if (taken !== undefined) mailbox.undelivered = Math.max(0, mailbox.undelivered - 1);
+  if (message.isDeadLetter) {
+    if (taken !== undefined) mailbox.deadLetters = Math.max(0, mailbox.deadLetters - 1);
     return;
   }
   mailbox.waiting = Math.max(0, mailbox.waiting - 1);
   mailbox.characters = Math.max(0, mailbox.characters - message.event.length);
-  if (kept !== undefined) mailbox.undelivered += 1;
+  if (kept !== undefined) mailbox.deadLetters += 1;
 }

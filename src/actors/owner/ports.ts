@@ -56,8 +56,8 @@ export type Backlog = {
    * Entries remain in the map when their counts drop to zero.
    */
   readonly sources: ReadonlyMap<string, { readonly running: number; readonly waiting: number }>;
-  /** The number of actor-to-actor messages waiting for delivery, and the number of dead letters (`undelivered`). */
-  readonly outbox: { readonly waiting: number; readonly undelivered: number };
+  /** The number of actor-to-actor messages waiting for delivery, and the number of dead letters. */
+  readonly outbox: { readonly waiting: number; readonly deadLetters: number };
 };
 
 /** An event that a promise, callback or observable has emitted. It is sent to current watchers, and never stored. */

@@ -10,18 +10,18 @@ import type { OwnerHost } from './ports.ts';
 
 /** This file builds the responses to actor reads from committed rows. */
 
-export const ABSENT: Outcome = { type: 'look_ok', view: null, takes: [] };
+export const ABSENT: Outcome = { type: 'read_actor_ok', view: null, accepts: [] };
 
 /** Limits on the dead letters that a read of an actor returns: their number, and their approximate total length. */
-export const SHOWN_UNDELIVERED = { limit: 1000, characters: 1_000_000 } as const;
+export const SHOWN_DEAD_LETTERS = { limit: 1000, characters: 1_000_000 } as const;
 
 /** Adds an actor's oldest dead letters to the outcome of a read. `count` is the total number of its dead letters. */
-export function withUndelivered(outcome: Outcome, oldest: readonly OutboxMessage[], count: number): Outcome {
-  if (outcome.type !== 'look_ok' || count === 0) return outcome;
+export function withDeadLetters(outcome: Outcome, oldest: readonly OutboxMessage[], count: number): Outcome {
+  if (outcome.type !== 'read_actor_ok' || count === 0) return outcome;
   const items = oldest.map(({ from, event }) =>
     jsonObject({ from: toJson(from), event: explainEvent(event) }),
   );
-  return { ...outcome, undelivered: jsonObject({ undelivered: jsonList(items), undeliveredCount: count }) };
+  return { ...outcome, deadLetters: jsonObject({ deadLetters: jsonList(items), deadLetterCount: count }) };
 }
 
 /**
@@ -78,14 +78,14 @@ export function showActor(
 }
 
 export function buildReadOutcome(
-  { row, takes }: Shown,
+  { row, accepts }: Shown,
   { index, sinceMs }: { readonly index: number; readonly sinceMs: number },
   nowMs: number,
 ): Outcome {
   return {
-    type: 'look_ok',
+    type: 'read_actor_ok',
     view: row.view,
-    takes,
+    accepts,
     details: explainActor(row, sinceMs, nowMs),
     written: index,
   };

@@ -60,7 +60,7 @@ const EXPIRY_GROUP = 32;
 const MINUTE_DIGITS = 9;
 const CLOCK = 'minutes';
 const MINUTE_MS = 60_000;
-/** About the maximum number of clients that one `forget` log entry deletes. Later entries delete the rest. */
+/** About the maximum number of clients that one `expire_keys` log entry deletes. Later entries delete the rest. */
 export const SWEPT_CLIENTS = 500;
 
 /**

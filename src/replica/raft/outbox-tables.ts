@@ -19,7 +19,7 @@ import type { StateItems } from './state-items.ts';
  * | ---------------------------- | ---------------------------------------- |
  * | `outbox/id`                  | `[position in its commit, message]`      |
  * | `waiting/receiver/order`     | the id of a message that waits           |
- * | `undelivered/receiver/order` | the id of a dead letter                  |
+ * | `dead-letters/receiver/order` | the id of a dead letter                  |
  * | `keyed/key/id`               | the id of a message with that key        |
  * | `mailboxes/receiver/`        | `[receiver, waiting, characters, dead letters]` |
  *
@@ -27,16 +27,16 @@ import type { StateItems } from './state-items.ts';
  */
 export const OUTBOX = 'outbox/';
 const WAITING = 'waiting/';
-const UNDELIVERED = 'undelivered/';
+const DEAD_LETTERS = 'dead-letters/';
 const KEYED = 'keyed/';
 const MAILBOXES = 'mailboxes/';
-export const OUTBOX_PREFIXES = [OUTBOX, WAITING, UNDELIVERED, KEYED, MAILBOXES];
+export const OUTBOX_PREFIXES = [OUTBOX, WAITING, DEAD_LETTERS, KEYED, MAILBOXES];
 
 type MessageItem = readonly [revision: number, readonly [position: number, OutboxMessage]];
 type IndexItem = readonly [number, id: string];
 type MailboxItem = readonly [
   number,
-  readonly [to: string, waiting: number, characters: number, undelivered: number],
+  readonly [to: string, waiting: number, characters: number, deadLetters: number],
 ];
 type MessageRecord = Extract<BackupRecord, { message: object }>;
 
@@ -58,10 +58,7 @@ export class OutboxTables {
       const item = this.#remove(id);
       if (item === undefined) continue;
       const [sentAt, [position, message]] = item;
-      this.#insert([
-        sentAt,
-        [position, { ...message, isUndelivered: true, ...(isRefused && { isRefused }) }],
-      ]);
+      this.#insert([sentAt, [position, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) }]]);
     }
     if (discarded !== undefined) this.#discard(name, discarded);
     for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);
@@ -88,9 +85,9 @@ export class OutboxTables {
   }
 
   /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
-  read({ to, isUndelivered, after, limit, characters }: MessageQuery): readonly OutboxMessage[] {
+  read({ to, isDeadLetter, after, limit, characters }: MessageQuery): readonly OutboxMessage[] {
     const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
-    const prefix = prefixOf(isUndelivered ? UNDELIVERED : WAITING, to);
+    const prefix = prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to);
     const page = this.#items.page<IndexItem>(prefix, previous ? orderOf(previous) : null, limit);
     const messages: OutboxMessage[] = [];
     let size = 0;
@@ -127,7 +124,7 @@ export class OutboxTables {
   }
 
   #discard(to: string, which: NonNullable<ActorChange['discarded']>): void {
-    for (const index of which === 'all' ? [UNDELIVERED, WAITING] : [UNDELIVERED]) {
+    for (const index of which === 'all' ? [DEAD_LETTERS, WAITING] : [DEAD_LETTERS]) {
       for (const [name, [, id]] of [...this.#items.scan<IndexItem>(prefixOf(index, to))]) {
         this.#items.set(OUTBOX + id, undefined);
         this.#items.set(name, undefined);
@@ -136,12 +133,12 @@ export class OutboxTables {
     for (const [name, [, id]] of [...this.#items.scan<IndexItem>(keyPrefixOf(to))])
       if (this.#items.get(OUTBOX + id) === undefined) this.#items.set(name, undefined);
     const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
-    this.#putCounts({ to, waiting, characters, undelivered: 0 });
+    this.#putCounts({ to, waiting, characters, deadLetters: 0 });
   }
 
-  #count({ to, event, isUndelivered }: OutboxMessage, by: 1 | -1): void {
+  #count({ to, event, isDeadLetter }: OutboxMessage, by: 1 | -1): void {
     const counts = { ...this.countsOf(to) };
-    if (isUndelivered) counts.undelivered += by;
+    if (isDeadLetter) counts.deadLetters += by;
     else {
       counts.waiting += by;
       counts.characters += by * event.length;
@@ -149,11 +146,11 @@ export class OutboxTables {
     this.#putCounts(counts);
   }
 
-  #putCounts({ to, waiting, characters, undelivered }: MailboxCounts): void {
+  #putCounts({ to, waiting, characters, deadLetters }: MailboxCounts): void {
     const name = prefixOf(MAILBOXES, to);
     const exists = this.#items.get(name) !== undefined;
-    if (waiting + undelivered > 0)
-      this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, undelivered]]);
+    if (waiting + deadLetters > 0)
+      this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, deadLetters]]);
     else if (exists) this.#items.set(name, undefined);
   }
 }
@@ -184,10 +181,10 @@ function orderOf([revision, [position]]: MessageItem): string {
 }
 
 function indexName(item: MessageItem): string {
-  const [, [, { to, isUndelivered }]] = item;
-  return prefixOf(isUndelivered ? UNDELIVERED : WAITING, to) + orderOf(item);
+  const [, [, { to, isDeadLetter }]] = item;
+  return prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to) + orderOf(item);
 }
 
-function decodeCounts([, [to, waiting, characters, undelivered]]: MailboxItem): MailboxCounts {
-  return { to, waiting, characters, undelivered };
+function decodeCounts([, [to, waiting, characters, deadLetters]]: MailboxItem): MailboxCounts {
+  return { to, waiting, characters, deadLetters };
 }

@@ -34,7 +34,7 @@ export type Caller = {
 };
 
 /** An actor's snapshot as JSON, before it is redacted for a client. `formatSnapshot` describes the fields. */
-export type Outgoing = { readonly text: JsonText; readonly view?: JsonText; readonly hasTakes?: boolean };
+export type Outgoing = { readonly text: JsonText; readonly view?: JsonText; readonly hasAccepts?: boolean };
 
 /** One client's permission to see an actor's current snapshot (`read`) or its earlier steps (`history`). */
 export class Permission {
@@ -77,9 +77,9 @@ export class Permission {
     return this.isUnconditional ? null : (await this.#ask(view ?? text)).limit;
   }
 
-  format({ text, view, hasTakes }: Outgoing, limit: Limit | null): JsonText {
+  format({ text, view, hasAccepts }: Outgoing, limit: Limit | null): JsonText {
     const machine = this.caller.isRich ? this.type.machine : null;
-    return formatSnapshot({ machine, limit }, text, view, hasTakes);
+    return formatSnapshot({ machine, limit }, text, view, hasAccepts);
   }
 
   /** Returns the cursor functions for this client and actor, or null if no hook applies. Call only after a read. */
@@ -252,7 +252,7 @@ export class StreamDisclosure {
     const { caller, type, id } = this.#read;
     if (caller.ask === null) return 0;
     const { outcome } = await caller.actors.read(type.name, id, null);
-    if (outcome.type !== 'look_ok') throw failure(outcome);
+    if (outcome.type !== 'read_actor_ok') throw failure(outcome);
     return Math.min(outcome.written || start, start);
   }
 
@@ -287,7 +287,7 @@ async function findProgressAccess(read: Permission, index: number): Promise<Prog
 /** Reads an actor's view after the step `index`. Returns null if the store no longer has it. */
 async function readStep({ caller, type, id }: Permission, index: number): Promise<JsonText | null> {
   const { outcome } = await caller.actors.read(type.name, id, index);
-  if (outcome.type !== 'look_ok') throw failure(outcome);
+  if (outcome.type !== 'read_actor_ok') throw failure(outcome);
   if (outcome.written === index) return outcome.view;
   const history = await caller.actors.history(type.name, id, { after: index - 1, limit: 1 }, index);
   const entry = history?.items[0];
@@ -308,7 +308,7 @@ async function findPredecessor(
   const deleted = await caller.actors.findDeletion(type.name, id, since.index);
   if (deleted === 0) return null;
   const { outcome } = await caller.actors.read(type.name, id, null);
-  if (outcome.type !== 'look_ok') throw failure(outcome);
+  if (outcome.type !== 'read_actor_ok') throw failure(outcome);
   return outcome.view === null ? null : { first: deleted, last: 0, present: null, history: null };
 }
 
@@ -316,7 +316,7 @@ async function findUnseen({ caller, type, id }: Permission, after: number): Prom
   const findDeletion = () => caller.actors.findDeletion(type.name, id, after);
   if (caller.ask === null && (await findDeletion()) === 0) return null;
   const { outcome } = await caller.actors.read(type.name, id, null);
-  if (outcome.type !== 'look_ok') throw failure(outcome);
+  if (outcome.type !== 'read_actor_ok') throw failure(outcome);
   const { view, written = 0 } = outcome;
   // Look for a deletion after the read, so that a deletion just before the read cannot be missed.
   const deleted = await findDeletion();

@@ -1,11 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
-import {
-  type EncodedIdempotencyKey,
-  ERROR,
-  encodeIdempotencyKey,
-  type IdempotencyKey,
-} from '../../../machines/operations.ts';
+import { ERROR, type IdempotencyKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../actors/model/errors.ts';
 import type { EventSink } from './change-streams.ts';
@@ -27,9 +22,9 @@ export function withConditions<Op extends object>(
   ifIndex: number | null,
   idempotencyKey: IdempotencyKey | null,
 ): Op {
-  const fields = op as { ifIndex?: number; once?: EncodedIdempotencyKey };
+  const fields = op as { ifIndex?: number; idempotencyKey?: IdempotencyKey };
   if (ifIndex !== null) fields.ifIndex = ifIndex;
-  if (idempotencyKey !== null) fields.once = encodeIdempotencyKey(idempotencyKey);
+  if (idempotencyKey !== null) fields.idempotencyKey = idempotencyKey;
   return op;
 }
 

@@ -109,9 +109,9 @@ const OBJECT = { type: 'object' };
 const NAMES = listOf(TEXT);
 const PATH = listOf({ type: ['string', 'integer'] });
 const REPLACEMENT = { value: STATE_VALUE, context: OBJECT };
-const UNDELIVERED = {
-  undelivered: listOf(fields({ from: TEXT, event: named('Event') })),
-  undeliveredCount: INDEX,
+const DEAD_LETTERS = {
+  deadLetters: listOf(fields({ from: TEXT, event: named('Event') })),
+  deadLetterCount: INDEX,
 };
 
 const KEYS = { key: TEXT, prefix: TEXT };
@@ -137,7 +137,7 @@ export const COMPONENTS = {
   Event: fields({ type: TEXT }),
   Step: fields({ ...VIEW, emitted: EMITTED }),
   Snapshot: fields(VIEW, {
-    takes: NAMES,
+    accepts: NAMES,
     emitted: EMITTED,
     version: orNull(TEXT),
     since: orNull(NUMBER),
@@ -149,18 +149,18 @@ export const COMPONENTS = {
       fields({ id: TEXT, src: TEXT, key: TEXT, since: NUMBER, attempts: INDEX, waiting: FLAG }),
     ),
     error: orNull(fields({ message: TEXT, stack: orNull(TEXT) })),
-    ...UNDELIVERED,
+    ...DEAD_LETTERS,
   }),
   Error: fields(
     { code: INDEX, text: TEXT, applied: { enum: [false, 'unknown'] } },
     {
       value: STATE_VALUE,
-      takes: NAMES,
+      accepts: NAMES,
       context: TEXT,
       filling: TEXT,
       path: PATH,
       issues: listOf(fields({ path: PATH, message: TEXT })),
-      ...UNDELIVERED,
+      ...DEAD_LETTERS,
     },
   ),
 };

@@ -1,13 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
 import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
-import {
-  type ActorOperation,
-  decodeIdempotencyKey,
-  ERROR,
-  encodeIdempotencyKey,
-  isPlainKey,
-} from '../../../machines/operations.ts';
+import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
 import type { Valid } from '../../actors/executor/validation.ts';
 import { type ActorType, knowsEvent } from '../../actors/model/actor-types.ts';
@@ -34,7 +28,8 @@ const MAX_EVENT_LENGTH = 1024 * 1024;
 const MAX_ISSUES = 20;
 
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
-export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'once'> & ActorRequest<unknown>;
+export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'idempotencyKey'> &
+  ActorRequest<unknown>;
 
 /**
  * Validates, authorizes and executes a write request for one actor.
@@ -60,9 +55,9 @@ export async function callActor(
   let call = given;
   if (ask !== null) await ask(buildQuestion(call, text));
   if (call.type === 'import') await admitImport(caller, call, text as string);
-  if (ask !== null && call.once !== undefined) {
-    const key = scopeNumberedKey(nameOf(call.actor, call.id), decodeIdempotencyKey(call.once));
-    call = { ...call, once: encodeIdempotencyKey(key) };
+  if (ask !== null && call.idempotencyKey !== undefined) {
+    const key = scopeNumberedKey(nameOf(call.actor, call.id), call.idempotencyKey);
+    call = { ...call, idempotencyKey: key };
   }
   if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
   const op =
@@ -70,10 +65,10 @@ export async function callActor(
       ? withConditions(
           { type: 'send', actor: call.actor, id: call.id, event: text as string } as const,
           call.ifIndex ?? null,
-          call.once === undefined ? null : decodeIdempotencyKey(call.once),
+          call.idempotencyKey ?? null,
         )
       : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
-  if (call.once !== undefined && (parsed !== null || isPlainKey(decodeIdempotencyKey(call.once))))
+  if (call.idempotencyKey !== undefined && (parsed !== null || isPlainKey(call.idempotencyKey)))
     Object.assign(op, { payloadHash: hashPayload(encoded ?? '') });
   const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
     actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
@@ -132,8 +127,8 @@ async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index:
   const { actor, id } = call;
   checkKey(id, 'id');
   await ask?.(buildQuestion(call, null));
-  const { undelivered } = await readOrFail(actors, actor, id, null);
-  if (undelivered === undefined || (await actors.hasElsewhere?.(actor)))
+  const { deadLetters } = await readOrFail(actors, actor, id, null);
+  if (deadLetters === undefined || (await actors.hasElsewhere?.(actor)))
     await throwUnknownType(caller, actor);
   const { outcome, index } = await actors.request({ type: 'discard', actor, id }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
@@ -192,8 +187,8 @@ async function throwUnknownType({ actors, ask }: Caller, type: string, id?: stri
       : `: the types are ${known}`;
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
   const showsKept = id !== undefined && ask === null && known !== '';
-  const { undelivered = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
-  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(undelivered));
+  const { deadLetters = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(deadLetters));
 }
 
 export type ActorRead = {
@@ -212,12 +207,12 @@ export type ActorRead = {
 /** Reads an actor's snapshot, including its timers, invocations and accepted event types. */
 export async function readActor(read: Permission, seen: number | null): Promise<ActorRead> {
   const found = await readOrFail(read.caller.actors, read.type.name, read.id, seen);
-  const { view, takes, details = '{}', undelivered = '{}', written = 0, index } = found;
-  const whole = view && jsonObject({ index: written }, view, toJson({ takes }), details, undelivered);
-  const text = whole && (await read.show({ text: whole, view, hasTakes: true }));
+  const { view, accepts, details = '{}', deadLetters = '{}', written = 0, index } = found;
+  const whole = view && jsonObject({ index: written }, view, toJson({ accepts }), details, deadLetters);
+  const text = whole && (await read.show({ text: whole, view, hasAccepts: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
-  const absent = view === null && read.caller.ask === null ? JSON.parse(undelivered) : {};
+  const absent = view === null && read.caller.ask === null ? JSON.parse(deadLetters) : {};
   return { text, written, index, cursor, absent };
 }
 
@@ -228,7 +223,7 @@ export async function readView(actors: ActorService, type: string, id: string): 
 
 async function readOrFail(actors: ActorService, type: string, id: string, seen: number | null) {
   const { outcome, index } = await actors.read(type, id, seen);
-  if (outcome.type !== 'look_ok') throw failure(outcome);
+  if (outcome.type !== 'read_actor_ok') throw failure(outcome);
   return { ...outcome, index: index ?? 0 };
 }
 

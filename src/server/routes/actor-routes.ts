@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/requests.ts';
 import { toJson } from '../../../machines/json.ts';
-import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
@@ -162,7 +162,7 @@ function matchSuffix<const T extends string>({ url }: FastifyRequest, suffixes: 
   return suffixes.find((suffix) => parts.length > 2 && parts.at(-1) === suffix) ?? null;
 }
 
-type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'once'>;
+type Target = Pick<ActorCall, 'actor' | 'id' | 'ifIndex' | 'idempotencyKey'>;
 
 function parseTarget(request: FastifyRequest, suffix: string | null = null): Target {
   const actor = readType(request);
@@ -390,7 +390,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   // Ignore the `Idempotency-Floor` header, because it makes the store track idempotency keys per client instead of per
   // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
   const key = request.headers['idempotency-key'];
-  const repetition = key === undefined ? {} : { once: encodeIdempotencyKey(parseIdempotencyKey(key)) };
+  const repetition = key === undefined ? {} : { idempotencyKey: parseIdempotencyKey(key) };
   const found = await listActors(selection, { after, limit, withRows: type === 'migrate' });
   const needsStep = ({ actor: { id }, row }: FoundActor) =>
     type !== 'migrate' || row === null || !isCurrent(caller.actors.types, nameOf(actor, id), row);

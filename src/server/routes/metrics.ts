@@ -286,8 +286,8 @@ export function addActorMetrics(
   gauge(named('outbox_events', 'Events between actors that are queued for delivery'), (self) =>
     self.set(backlog()?.outbox.waiting ?? 0),
   );
-  gauge(named('undelivered_events', 'Dead letters: events that their receivers could not handle'), (self) =>
-    self.set(backlog()?.outbox.undelivered ?? 0),
+  gauge(named('dead_letters', 'Dead letters: events that their receivers could not handle'), (self) =>
+    self.set(backlog()?.outbox.deadLetters ?? 0),
   );
   const failures = new Counter(
     named(

@@ -108,11 +108,11 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
   );
   // Commit indexes from different workers are not comparable, so export every outbox message with index 0. The row
   // number (`place`) preserves the order of the messages.
-  yield* all<{ message: string; is_undelivered: boolean; place: number }>(
-    'select message, is_undelivered, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
+  yield* all<{ message: string; is_dead_letter: boolean; place: number }>(
+    'select message, is_dead_letter, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     'octet_length(message)',
-    ({ message, is_undelivered: isUndelivered, place }) => ({
-      message: { ...JSON.parse(message), ...(isUndelivered && { isUndelivered }) },
+    ({ message, is_dead_letter: isDeadLetter, place }) => ({
+      message: { ...JSON.parse(message), ...(isDeadLetter && { isDeadLetter }) },
       index: 0,
       place,
     }),

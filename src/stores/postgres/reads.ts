@@ -16,9 +16,9 @@ import {
   ABSENT,
   buildDeployError,
   buildReadOutcome,
-  SHOWN_UNDELIVERED,
+  SHOWN_DEAD_LETTERS,
   showActor,
-  withUndelivered,
+  withDeadLetters,
 } from '../../actors/owner/reads.ts';
 import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
@@ -46,7 +46,7 @@ type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
 /**
  * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
  */
-type Found = { readonly position: number; readonly undelivered: number; readonly oldest: string } & Pick<
+type Found = { readonly position: number; readonly dead_letters: number; readonly oldest: string } & Pick<
   ActorColumns,
   'index' | 'since_ms' | 'view' | 'details' | 'listing'
 >;
@@ -154,8 +154,8 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
     },
 
     async messages(after, limit) {
-      const rows = await query<{ message: string | null; is_undelivered: boolean }>(
-        `select case when ${earlier('characters', 'id')} <= ${PAGE_CHARACTERS} then message end as message, is_undelivered
+      const rows = await query<{ message: string | null; is_dead_letter: boolean }>(
+        `select case when ${earlier('characters', 'id')} <= ${PAGE_CHARACTERS} then message end as message, is_dead_letter
          from (select * from $schema.outbox where id > $1 order by id limit $2) page
          order by id`,
         toText(after ?? ''),
@@ -163,8 +163,8 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       );
       const items = rows
         .slice(0, limit)
-        .flatMap(({ message, is_undelivered: isUndelivered }): OutboxMessage[] =>
-          message === null ? [] : [{ ...JSON.parse(message), ...(isUndelivered && { isUndelivered }) }],
+        .flatMap(({ message, is_dead_letter: isDeadLetter }): OutboxMessage[] =>
+          message === null ? [] : [{ ...JSON.parse(message), ...(isDeadLetter && { isDeadLetter }) }],
         );
       return { items, hasMore: rows.length > items.length, index: 0 };
     },
@@ -210,7 +210,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
     database
       .rows<Found>(
         'read_actors',
-        [names.map(toText), names.map(partitionOf), SHOWN_UNDELIVERED.limit, SHOWN_UNDELIVERED.characters],
+        [names.map(toText), names.map(partitionOf), SHOWN_DEAD_LETTERS.limit, SHOWN_DEAD_LETTERS.characters],
         read,
       )
       .catch(asUnavailable),
@@ -228,7 +228,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
         index: null,
       };
     const answer = (outcome: Outcome) => ({
-      outcome: withUndelivered(outcome, JSON.parse(found.oldest), found.undelivered),
+      outcome: withDeadLetters(outcome, JSON.parse(found.oldest), found.dead_letters),
       index: found.position,
     });
     if (found.view === null) return answer(ABSENT);

@@ -2,7 +2,6 @@ import { Subject } from 'rxjs';
 import { lengthen } from '../../../machines/long-strings.ts';
 import {
   type ActorOperation,
-  decodeIdempotencyKey,
   ERROR,
   type IdempotencyKey,
   type Outcome,
@@ -262,7 +261,7 @@ export class Router {
       if (call.at !== this.#own) continue;
       call.at = null;
       if (!inDoubt.has(call.name)) call.copies -= 1;
-      else if (call.op.once === undefined && call.forwardKey === null)
+      else if (call.op.idempotencyKey === undefined && call.forwardKey === null)
         this.#giveUp(call, 'the database has not confirmed the commit');
     }
   }
@@ -341,6 +340,6 @@ function submit(
   reply: Reply,
   startWithinMs: number,
 ): void {
-  const key = op.once && scopeToTarget(decodeIdempotencyKey(op.once), nameOf(op.actor, op.id));
+  const key = op.idempotencyKey && scopeToTarget(op.idempotencyKey, nameOf(op.actor, op.id));
   owner.request(op, key ?? forwardKey, reply, wallMs() + startWithinMs, forwardKey);
 }

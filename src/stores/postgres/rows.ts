@@ -364,10 +364,10 @@ export class Writes {
     this.#requests.push(key, series, number, index, hash, encodeOutcome(outcome), toText(actor), retentionMs);
   }
 
-  #send({ isUndelivered, ...message }: OutboxMessage, index: number, position: number): void {
+  #send({ isDeadLetter, ...message }: OutboxMessage, index: number, position: number): void {
     const { id, to, event } = message;
     this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
-    this.#sent.push(event.length, isUndelivered === true, JSON.stringify(message));
+    this.#sent.push(event.length, isDeadLetter === true, JSON.stringify(message));
     this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''));
   }
 }

@@ -31,7 +31,9 @@ export function canGrow(op: ClientOperation): boolean {
   if (isRequestType(op.type)) return REQUESTS[op.type].canGrow;
   // What a transaction reads is stored under its idempotency key.
   if (op.type === 'txn')
-    return listSteps(op).some(({ type }) => type === 'put' || (type === 'get' && op.once !== undefined));
+    return listSteps(op).some(
+      ({ type }) => type === 'put' || (type === 'get' && op.idempotencyKey !== undefined),
+    );
   if (op.type === 'lease') return op.action === 'grant';
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }

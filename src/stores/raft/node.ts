@@ -439,9 +439,9 @@ export class ClusterNode implements NodeCore {
       if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
       const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
       if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
-      // The `forget` request is small but can delete many records. Pass an inflated byte size for it, so that the
+      // The `expire_keys` request is small but can delete many records. Pass an inflated byte size for it, so that the
       // deletions count towards the size threshold that triggers the next checkpoint.
-      const op = { type: 'forget', minute: isDue ? minute + 1 : minute } as const;
+      const op = { type: 'expire_keys', minute: isDue ? minute + 1 : minute } as const;
       this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
         index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
       );

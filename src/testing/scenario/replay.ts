@@ -150,7 +150,7 @@ export class Replay {
     this.counts.kept += kept.length;
     for (const id of kept) {
       const message = this.#outbox.get(id);
-      if (message !== undefined) this.#outbox.set(id, { ...message, isUndelivered: true });
+      if (message !== undefined) this.#outbox.set(id, { ...message, isDeadLetter: true });
     }
     for (const message of sent) this.#outbox.set(message.id, { ...message, sentMs: timeMs });
     if (row != null) this.#actors[actor] = observe(this.#scenario, actor, known, row, emitted ?? '[]');
@@ -197,11 +197,11 @@ export class Replay {
       }
     }
     // The sent events add up: each was taken by a step, waits for a suspended actor, or is unknown to the last code.
-    for (const { from, to, child, event, sentMs, isUndelivered } of this.#outbox.values()) {
+    for (const { from, to, child, event, sentMs, isDeadLetter } of this.#outbox.values()) {
       const isKnown = () =>
         child === undefined &&
         knowsEvent(typeOf(this.#scenario, to).machine, JSON.parse(explainEvent(event)).type);
-      if ((!isUndelivered || isKnown()) && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
+      if ((!isDeadLetter || isKnown()) && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
         expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
     }
     for (const { names, held } of this.#copies.values()) {
@@ -297,7 +297,7 @@ export class Replay {
       if (message === undefined) throw late('delivered-twice', 'an event that was not in the outbox');
       for (const first of this.#outbox.values()) {
         if (first === message) break;
-        if (first.from === message.from && first.to === actor && !first.isUndelivered)
+        if (first.from === message.from && first.to === actor && !first.isDeadLetter)
           throw late('reordered', `an event of ${message.from} before an earlier one`);
       }
       this.counts.messages += 1;

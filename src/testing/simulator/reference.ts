@@ -116,7 +116,7 @@ type NodeRequests = { incarnation: number; floor: number; readonly applied: Set<
 class ReferenceState {
   /** The index of the latest write to each key, and its value. */
   readonly values = new Map<string, RegisterItem>();
-  /** The names (`once`) of the changes that were applied. */
+  /** The names (`idempotencyKey`) of the changes that were applied. */
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
   /** The index of each lease's latest renewal, and the lease of each key that has one. */
@@ -153,8 +153,8 @@ class ReferenceState {
       if (fits) this.#put(key, op.to);
       return;
     }
-    if (op.once !== undefined) {
-      const name = JSON.stringify([op.once.series, op.once.number]);
+    if (op.idempotencyKey !== undefined) {
+      const name = JSON.stringify([op.idempotencyKey.clientId, op.idempotencyKey.number]);
       if (this.#named.has(name)) return;
       this.#named.add(name);
     }

@@ -121,7 +121,7 @@ export class VirtualNode {
     const skipped = Math.floor(this.#time.nowMs() / MINUTE_MS) - Math.floor(fromMs / MINUTE_MS);
     if (skipped === 0) return;
     const minute = idempotency.clock.minute + skipped;
-    do await node.request({ type: 'forget', minute }, 0);
+    do await node.request({ type: 'expire_keys', minute }, 0);
     while (node.failure === null && idempotency.clock.isSweeping);
   }
 

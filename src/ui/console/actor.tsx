@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { Fields } from '../inspect/page/context.tsx';
 import { useKeys } from '../inspect/page/playback-buttons.tsx';
-import type { Actor, Chart, Undelivered } from './answers.ts';
+import type { Actor, Chart, DeadLetterFields } from './answers.ts';
 import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
 import { ageText, timeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
@@ -11,7 +11,7 @@ import { marked } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
-import { UndeliveredEvents, Work } from './work.tsx';
+import { DeadLetters, Work } from './work.tsx';
 
 type ActorProps = { readonly chart: Chart; readonly id: string; readonly files: readonly string[] };
 /** The actor is null if it does not exist. */
@@ -20,11 +20,11 @@ type Loaded = {
   readonly steps: readonly ShownStep[];
   readonly problem?: string;
   /** An actor that does not exist can have dead letters, too. */
-  readonly absent?: Undelivered;
+  readonly absent?: DeadLetterFields;
 };
 
 async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
-  let absent: Undelivered = {};
+  let absent: DeadLetterFields = {};
   const actor = await request<Actor>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
     if (error.status !== 404) throw error;
     absent = error.body;
@@ -103,7 +103,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
           {actor ? (
             <Steps {...{ type, id, files, steps, place, move, choose }} problem={value?.problem} />
           ) : null}
-          <UndeliveredEvents path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
+          <DeadLetters path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
             <Sheet title="Context" name="context" tools={when}>
               <Fields
@@ -121,7 +121,11 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
         </div>
         <div>
           {actor === null || actor?.status === 'active' ? (
-            <Send path={pathOf(type, id)} takes={actor?.takes ?? drawn?.model.events ?? []} steps={steps} />
+            <Send
+              path={pathOf(type, id)}
+              accepts={actor?.accepts ?? drawn?.model.events ?? []}
+              steps={steps}
+            />
           ) : null}
           {actor === null ? <Create path={pathOf(type, id)} id={id} /> : null}
           {actor ? <Replace path={pathOf(type, id)} actor={actor} /> : null}
@@ -170,7 +174,7 @@ function Heading({ type, id, actor }: HeadingProps) {
             <span class="grow" />
             <span class="row">
               {actor.status === 'error' ? repair('retry', 'Retry', 'main') : null}
-              {actor.status === 'active' && actor.undeliveredCount ? repair('retry', 'Retry') : null}
+              {actor.status === 'active' && actor.deadLetterCount ? repair('retry', 'Retry') : null}
               {actor.status === 'paused' ? repair('resume', 'Resume', 'main') : null}
               {actor.status === 'active' ? repair('pause', 'Pause') : null}
               <button type="button" class="danger" disabled={action.isBusy} onClick={remove}>

@@ -21,11 +21,11 @@ type Snapshot = SentSnapshot & { readonly output: Json };
 export type Step = Snapshot & SentCause;
 
 /** The dead letters of an actor. Both fields are left out without any. */
-export type Undelivered = Pick<SentExplanation, 'undelivered' | 'undeliveredCount'>;
+export type DeadLetterFields = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;
 
 export type Actor = Snapshot &
   SentExplanation & {
-    readonly takes: readonly string[];
+    readonly accepts: readonly string[];
     readonly children: readonly {
       id: string;
       src: string;

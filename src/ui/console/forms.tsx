@@ -57,11 +57,11 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, chil
 
 type SendProps = {
   readonly path: string;
-  readonly takes: readonly string[];
+  readonly accepts: readonly string[];
   readonly steps: readonly Step[];
 };
 
-export function Send({ path, takes, steps }: SendProps) {
+export function Send({ path, accepts, steps }: SendProps) {
   // The form begins empty, so that one click cannot send an event that the user has not chosen.
   const [text, setText] = useState('');
   // The latest event of a type shows which fields it needs.
@@ -78,8 +78,8 @@ export function Send({ path, takes, steps }: SendProps) {
         submit={(event) => change('POST', path, event)}
       >
         <div class="row">
-          {takes.length === 0 ? <i>The current state does not accept any events.</i> : null}
-          {takes.map((type) => (
+          {accepts.length === 0 ? <i>The current state does not accept any events.</i> : null}
+          {accepts.map((type) => (
             <button key={type} type="button" class="tag" onClick={() => setText(example(type))}>
               {type}
             </button>

@@ -3,7 +3,7 @@ import type { Json } from '../../../machines/json.ts';
 import { counted } from '../../util/format.ts';
 import { Fields } from '../inspect/page/context.tsx';
 import { eventText } from '../inspect/page/labels.ts';
-import type { Actor, Undelivered } from './answers.ts';
+import type { Actor, DeadLetterFields } from './answers.ts';
 import { change, useAction } from './api.ts';
 import { ageText, nowMs, spanText, timeText } from './clock.ts';
 import { fieldsOf } from './history.ts';
@@ -15,17 +15,17 @@ const MAX_SHOWN = 100;
 const MAX_LETTERS = 10;
 
 /** The events that are kept for an actor because it could not take them. Shows nothing without any. */
-export function UndeliveredEvents({
+export function DeadLetters({
   path,
   letters,
 }: {
   readonly path: string;
-  readonly letters: Undelivered;
+  readonly letters: DeadLetterFields;
 }) {
-  const { undelivered = [], undeliveredCount: count = 0 } = letters;
+  const { deadLetters = [], deadLetterCount: count = 0 } = letters;
   const action = useAction();
   if (count === 0) return null;
-  const shown = undelivered.slice(0, MAX_LETTERS);
+  const shown = deadLetters.slice(0, MAX_LETTERS);
   const discard = () => {
     if (confirm(`Discard ${counted(count, 'dead letter')}? This cannot be undone.`))
       void action.run(() => change('POST', `${path}/discard`, {}));
@@ -40,7 +40,7 @@ export function UndeliveredEvents({
   );
   return (
     <div class="sheet work">
-      <Sheet title="Dead letters" name="undelivered" tools={tools}>
+      <Sheet title="Dead letters" name="dead-letters" tools={tools}>
         <Problem text={action.problem} />
         <ul>
           <li class="wrong">

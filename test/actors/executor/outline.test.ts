@@ -67,7 +67,7 @@ it.each([odd, order, ...catalogue.map(({ machine }) => machine)])(
         fingerprint: types.fingerprint,
         events,
         states: JSON.stringify(states, (name, value) => (name === 'meta' ? '' : value)),
-        takes: listStates(machine.root).map(({ ownEvents }) => ownEvents),
+        accepts: listStates(machine.root).map(({ ownEvents }) => ownEvents),
         machines: listMachines(machine).map(({ id, version }) => [id, version]),
       };
     });

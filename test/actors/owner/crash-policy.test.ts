@@ -157,6 +157,6 @@ it.each([
   owner.outbox.set('m', { id: 'm', from: 'sql/shop', to: 't/a', event: '{"type":"NOTE"}', isExternal: true });
   owner.crash();
   await owner.run(5000);
-  const kept = [...owner.outbox.values()].map(({ isUndelivered }) => isUndelivered);
+  const kept = [...owner.outbox.values()].map(({ isDeadLetter }) => isDeadLetter);
   expect({ crashes, kept }).toEqual({ crashes: expected.crashes, kept: expected.kept });
 });

@@ -52,7 +52,7 @@ const tell = (owner: MemoryOwner, ...types: string[]) =>
   owner.send('teller/a', { type: 'TELL', to: 'inbox/a', events: types.map((type) => ({ type })) });
 const heard = (owner: MemoryOwner, name = 'inbox/a') =>
   (owner.readActor(name)?.context as { heard: unknown[] } | undefined)?.heard;
-const kept = (owner: MemoryOwner) => [...owner.outbox.values()].filter((one) => one.isUndelivered).length;
+const kept = (owner: MemoryOwner) => [...owner.outbox.values()].filter((one) => one.isDeadLetter).length;
 const ignored = (owner: MemoryOwner) =>
   owner.committed.map(({ step }) => JSON.parse(step?.cause ?? '{}')).filter((step) => step.ignored);
 
@@ -277,7 +277,7 @@ describe('the outbox', () => {
       );
     const outbox = new Outbox({ readMessages }, { deliver: (one) => delivered.push(one) > 0, notify() {} });
     const add = (to: string, waiting: number) =>
-      outbox.add([{ to, waiting, characters: waiting * size, undelivered: 0 }]);
+      outbox.add([{ to, waiting, characters: waiting * size, deadLetters: 0 }]);
     for (const id of range(receivers)) add(`b/${id}`, count);
     return { outbox, delivered, add };
   }

@@ -58,7 +58,7 @@ function describe(root: Ref): string {
   return inspect(all, { depth: null, breakLength: 150, maxArrayLength: null });
 }
 
-/** Seeds in which a delayed event is kept as undelivered. */
+/** Seeds in which a delayed event is kept as a dead letter. */
 const WITH_DEAD_LETTERS = [61, 117];
 /** Seeds that notice the bugs of scripts/mutants.list.ts. */
 const WITH_PLANTED_BUGS = [17, 26];

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { canonical, type Json } from '../../../machines/json.ts';
 import {
   ERROR,
-  type ForgetOperation,
+  type ExpireKeysOperation,
   type Operation,
   type ReadOperation,
 } from '../../../machines/operations.ts';
@@ -21,13 +21,13 @@ const values = fc.constantFrom<Json>(null, 0, 1, '1', { a: [1] });
 /** Sometimes only if the key was last written at a certain index, and sometimes under a name. */
 const conditions = {
   ifIndex: fc.integer({ min: 0, max: 4 }),
-  once: fc.record({
-    series: fc.constantFrom('a', 'b'),
+  idempotencyKey: fc.record({
+    clientId: fc.constantFrom('a', 'b'),
     number: fc.integer({ min: 0, max: 3 }),
-    floor: fc.integer({ min: 0, max: 2 }),
+    ackedBelow: fc.integer({ min: 0, max: 2 }),
   }),
 };
-type KeyOperation = Exclude<Operation, ReadOperation> | ForgetOperation;
+type KeyOperation = Exclude<Operation, ReadOperation> | ExpireKeysOperation;
 
 const operations: fc.Arbitrary<KeyOperation> = fc.oneof(
   fc.record(
@@ -38,7 +38,7 @@ const operations: fc.Arbitrary<KeyOperation> = fc.oneof(
     { type: fc.constant('delete' as const), key: keys, ...conditions },
     { requiredKeys: ['type', 'key'] },
   ),
-  fc.record({ type: fc.constant('forget' as const), minute: fc.integer({ min: 0, max: 3 }) }),
+  fc.record({ type: fc.constant('expire_keys' as const), minute: fc.integer({ min: 0, max: 3 }) }),
   fc.record({
     type: fc.constant('cas' as const),
     key: keys,
@@ -73,26 +73,31 @@ class Reference {
   /** Returns the index and the outcome. */
   operate(op: KeyOperation, index: number): string {
     // Records last longer than these logs.
-    if (op.type === 'forget') return `${index} forget_ok`;
-    if (op.type === 'cas' || op.once === undefined) return this.#change(op, index);
-    const { once, ...rest } = op;
-    const series = this.#series.get(once.series) ?? { index, floor: 0, named: new Map<number, Named>() };
+    if (op.type === 'expire_keys') return `${index} expire_keys_ok`;
+    if (op.type === 'cas' || op.idempotencyKey === undefined) return this.#change(op, index);
+    const { idempotencyKey, ...rest } = op;
+    const series = this.#series.get(idempotencyKey.clientId) ?? {
+      index,
+      floor: 0,
+      named: new Map<number, Named>(),
+    };
     const request = canonical(rest as unknown as Json);
-    const earlier = series.named.get(once.number);
+    const earlier = series.named.get(idempotencyKey.number);
     if (earlier !== undefined)
       return earlier.request === request ? earlier.result : `${index} error ${ERROR.abort}`;
-    if (once.number < series.floor) return `${index} error ${ERROR.abort}`;
+    if (idempotencyKey.number < series.floor) return `${index} error ${ERROR.abort}`;
     const result = this.#change(op, index);
-    if (once.number === 0 && once.floor === 0 && result.includes('error')) return result;
-    this.#series.set(once.series, series);
+    if (idempotencyKey.number === 0 && idempotencyKey.ackedBelow === 0 && result.includes('error'))
+      return result;
+    this.#series.set(idempotencyKey.clientId, series);
     series.index = index;
-    series.named.set(once.number, { index, result, request });
-    series.floor = Math.max(series.floor, once.floor);
+    series.named.set(idempotencyKey.number, { index, result, request });
+    series.floor = Math.max(series.floor, idempotencyKey.ackedBelow);
     for (const number of series.named.keys()) if (number < series.floor) series.named.delete(number);
     return result;
   }
 
-  #change(op: Exclude<KeyOperation, ForgetOperation>, index: number): string {
+  #change(op: Exclude<KeyOperation, ExpireKeysOperation>, index: number): string {
     const key = nameOfKey(op.key);
     const [written, value] = this.store.get(key) ?? [0, undefined];
     if (op.type === 'cas') {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { JsonText } from '../../../machines/json.ts';
-import { ERROR, encodeIdempotencyKey } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import {
   EXPIRY,
   IdempotencyRecords,
@@ -128,7 +128,7 @@ it('a refusal leaves a plain key unused, and still binds a copy that reaches the
   const follower = cluster.hosts.find((host) => host !== leader);
   const enter = { type: 'send', actor: 't', id: 'a', event: '{"type":"ENTER"}' } as const;
   cluster.loses = ({ type }) => type === 'forward.response';
-  const answers = cluster.begin({ ...enter, once: encodeIdempotencyKey(once('k')) }, follower);
+  const answers = cluster.begin({ ...enter, idempotencyKey: once('k') }, follower);
   await cluster.run(50);
   cluster.begin({ ...enter, event: '{"type":"OPEN"}' });
   await cluster.run(50);

@@ -106,7 +106,7 @@ it('a promise asks another actor once, and keys keep their retention through a r
 it("a refusal says nothing about an earlier attempt with the caller's key", async () => {
   const answers = [504, 409].map((status) =>
     Response.json(
-      { applied: status === 409 ? false : 'unknown', ...(status === 409 && { takes: [] }) },
+      { applied: status === 409 ? false : 'unknown', ...(status === 409 && { accepts: [] }) },
       { status },
     ),
   );

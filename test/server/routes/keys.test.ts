@@ -117,17 +117,17 @@ describe('/kv', () => {
 
   it('applies repeated requests with the same Idempotency-Key once', async () => {
     const headers = { 'Idempotency-Key': 'order 17' };
-    const first = await ask('PUT', '/kv/once', 1, headers);
-    await ask('PUT', '/kv/once', 2);
-    expect((await ask('PUT', '/kv/once', 1, headers)).body).toEqual(first.body);
-    expect((await ask('GET', '/kv/once')).body).toBe(2);
+    const first = await ask('PUT', '/kv/idempotencyKey', 1, headers);
+    await ask('PUT', '/kv/idempotencyKey', 2);
+    expect((await ask('PUT', '/kv/idempotencyKey', 1, headers)).body).toEqual(first.body);
+    expect((await ask('GET', '/kv/idempotencyKey')).body).toBe(2);
   });
 
   it('passes on the number of a repeatable request, and what the client no longer repeats', async () => {
     const headers = { 'Idempotency-Key': 'client-a-17', 'Idempotency-Floor': '12' };
-    await ask('PUT', '/kv/once', 1, headers);
+    await ask('PUT', '/kv/idempotencyKey', 1, headers);
     expect(server.node.requests.at(-1)).toMatchObject({
-      once: { series: 'client-a-', number: 17, floor: 12 },
+      idempotencyKey: { clientId: 'client-a-', number: 17, ackedBelow: 12 },
     });
   });
 

@@ -106,7 +106,7 @@ describe('pause', () => {
     await setTimeout(((await actor.getSnapshot())?.timers[0]?.due ?? 0) + 100 - Date.now());
     expect(await actor.getSnapshot()).toMatchObject({
       index: paused.index,
-      takes: [],
+      accepts: [],
       context: { notes: [] },
     });
     expect([world.calls.length, world.listeners]).toEqual([started, 0]);

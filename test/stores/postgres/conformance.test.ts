@@ -9,7 +9,7 @@ const FILES = [
   'server/routes/actor-streams',
   'server/routes/repairs',
   'server/routes/idempotency-keys',
-  'server/routes/undelivered',
+  'server/routes/dead-letters',
   'server/deploys',
   'cli/actors',
   'server/http/authorization',

@@ -140,7 +140,7 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
     for (const what of ['NEW', 'OLD']) await next.send('teller', 'a', { type: 'TELL', what });
     await expect.poll(heard, PATIENT).toEqual(['OLD']);
     expect(await server.sql(`select * from ${storeSchema}.waiting_events`)).toEqual([
-      { receiver, place: '1', sender: 'teller/a', event: { type: 'NEW' }, undelivered: true },
+      { receiver, place: '1', sender: 'teller/a', event: { type: 'NEW' }, is_dead_letter: true },
     ]);
     await old.stop();
     await expect.poll(heard, PATIENT).toEqual(['OLD', 'NEW']);

@@ -20,7 +20,7 @@ const CALLS = [
   "read_actors('{1}', '{1}', 5, 9)",
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
-  "write(1, null, '9', null, null, null, null, null, '9', E'8\\x01,refused', E'3\\x01,undelivered', '9', null)",
+  "write(1, null, '9', null, null, null, null, null, '9', E'8\\x01,refused', E'3\\x01,deadLetters', '9', null)",
 ];
 const MAX_PAGES = 60;
 

@@ -99,7 +99,7 @@ describe.skipIf(!hasPostgres)('send', () => {
     const actor = client.actor('a/b', 'x');
     await actor.create();
     for (const n of [1, 1, 2]) await send('a/b', 'x', { type: 'PAY', n }, `payment ${n}`);
-    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(3);
+    await expect.poll(async () => (await read('x'))?.deadLetters?.length, PATIENT).toBe(3);
     // This retry is too early, too. The note behind it shows that it has ended.
     await actor.retry();
     await send('a/b', 'x', { type: 'NOTE', n: 0 });
@@ -130,7 +130,7 @@ describe.skipIf(!hasPostgres)('send', () => {
     await actor.create();
     // PAY is refused at once. REFUND is unknown at first, and is refused after the first deploy.
     for (const type of ['PAY', 'REFUND', 'NEW']) await send('a/b', 'x', { type, n: type }, type);
-    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(3);
+    await expect.poll(async () => (await read('x'))?.deadLetters?.length, PATIENT).toBe(3);
     expect(await deploy(1)).toEqual(['NEW', 1]);
     await actor.send({ type: 'OPEN' });
     expect(await deploy(2)).toEqual(['NEW', 1, 2]);
@@ -149,7 +149,7 @@ describe.skipIf(!hasPostgres)('send', () => {
         .toHaveLength(count);
     await actor.create();
     await send('a/b', 'x', { type: 'PAY', n: 0 }, keys[0]);
-    await expect.poll(async () => (await read('x'))?.undelivered?.length, PATIENT).toBe(1);
+    await expect.poll(async () => (await read('x'))?.deadLetters?.length, PATIENT).toBe(1);
     await actor.send({ type: 'OPEN' });
     for (const [n, idempotencyKey] of keys.entries())
       await actor.send({ type: 'PAY', n }, { idempotencyKey });
@@ -197,14 +197,14 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expectSeen('x', [4], 'strict');
     expect(await read('x')).toMatchObject({
       status: 'active',
-      undelivered: refused.map((event) => ({ from: `sql/${role}`, event })),
+      deadLetters: refused.map((event) => ({ from: `sql/${role}`, event })),
     });
-    expect((await read('x', 'strict'))?.undelivered).toMatchObject([{ event: { n: 'one' } }]);
+    expect((await read('x', 'strict'))?.deadLetters).toMatchObject([{ event: { n: 'one' } }]);
     // JSON.parse would round the first two, and JSON.stringify cannot write the third.
     for (const n of ['9007199254740993', '1e400', '['.repeat(9000) + ']'.repeat(9000), '10.50'])
       await query(`select $schema.send('a/b', 'exact', '{"type": "NOTE", "n": ${n}}')`);
     await expectSeen('exact', [10.5]);
-    expect((await read('exact'))?.undelivered).toMatchObject([{}, {}, { event: { truncated: true } }]);
+    expect((await read('exact'))?.deadLetters).toMatchObject([{}, {}, { event: { truncated: true } }]);
     await send('typo', 'x', { type: 'NOTE' });
     const discard = async () => (await ask('POST', '/actors/typo/x/discard', {})).status;
     await expect.poll(discard, PATIENT).toBe(200);

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { encodeIdempotencyKey } from '../../../machines/operations.ts';
 import { ChangeHistory } from '../../../src/stores/raft/change-history.ts';
 import type { ClusterNode } from '../../../src/stores/raft/node.ts';
 import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
@@ -100,7 +99,7 @@ it('the leader marks a plain key as new only if no record of it is stored or on 
     for (const { op } of entries) if (op?.type === 'commit' && op.request) marks.push(op.isNewKey === true);
   });
   const begin = (clientId: string, number: number) =>
-    cluster.begin({ ...ADD, once: encodeIdempotencyKey({ clientId, number, ackedBelow: 0 }) });
+    cluster.begin({ ...ADD, idempotencyKey: { clientId, number, ackedBelow: 0 } });
   begin('new', 0);
   // A numbered key with this name has the same record as the plain key.
   begin('t/a\npending', 1);
@@ -114,15 +113,15 @@ it('the leader marks a plain key as new only if no record of it is stored or on 
 
 it('a leader that is cut off answers nothing, and its steps are gone', async () => {
   const cluster = await started(() => counter(1));
-  const once = { clientId: 'k', number: 0, ackedBelow: 0 };
-  await cluster.send('a', 'ADD', once);
+  const idempotencyKey = { clientId: 'k', number: 0, ackedBelow: 0 };
+  await cluster.send('a', 'ADD', idempotencyKey);
   const old = cluster.leader;
   cluster.isolated = old;
   const ops = [
     ADD,
     { ...ADD, event: '{"type":"OTHER"}' },
-    { ...ADD, once: encodeIdempotencyKey(once) },
-    { type: 'look', actor: 't', id: 'a' } as const,
+    { ...ADD, idempotencyKey },
+    { type: 'read_actor', actor: 't', id: 'a' } as const,
   ];
   const answers = ops.map((op) => cluster.begin(op, old));
   await cluster.run();
@@ -215,8 +214,8 @@ describe('a wrong clock', () => {
     const cluster = await started(() => counter(1));
     const { leader } = cluster;
     const add = (clientId: string) => {
-      const once = encodeIdempotencyKey({ clientId, number: 0, ackedBelow: 0 });
-      return cluster.begin({ type: 'send', actor: 't', id: 'a', event: '{"type":"ADD"}', once });
+      const idempotencyKey = { clientId, number: 0, ackedBelow: 0 };
+      return cluster.begin({ type: 'send', actor: 't', id: 'a', event: '{"type":"ADD"}', idempotencyKey });
     };
     cluster.loses = ({ type }) => type === 'append.request';
     add('in the log');

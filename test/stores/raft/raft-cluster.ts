@@ -1,9 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import {
-  type ClientOperation,
-  encodeIdempotencyKey,
-  type IdempotencyKey,
-} from '../../../machines/operations.ts';
+import type { ClientOperation, IdempotencyKey } from '../../../machines/operations.ts';
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
@@ -84,7 +80,7 @@ export class RaftCluster {
         actor: 't',
         id,
         event: JSON.stringify({ type }),
-        ...(key && { once: encodeIdempotencyKey(key) }),
+        ...(key && { idempotencyKey: key }),
       },
       via,
     );

@@ -164,7 +164,7 @@ create index on requests (expires_at);
 create index on requests (actor, index) where actor is not null;
 
 -- Pending messages between actors. epoch is that of the last owner that has counted the message, characters is the
--- length of the event, and is_undelivered marks a dead letter. client_id names the idempotency record of its key.
+-- length of the event, and is_dead_letter marks a dead letter. client_id names the idempotency record of its key.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
@@ -173,7 +173,7 @@ create table outbox (
   place int not null,
   characters int not null,
   partition smallint not null,
-  is_undelivered boolean not null default false,
+  is_dead_letter boolean not null default false,
   id text collate "C" primary key,
   receiver text collate "C" not null,
   message text not null,
@@ -181,7 +181,7 @@ create table outbox (
 );
 -- These indexes are partial, so that the planner cannot pick one of them for a lookup by id and scan it whole.
 create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
-create index on outbox (receiver, is_undelivered, position, index, place) where receiver is not null;
+create index on outbox (receiver, is_dead_letter, position, index, place) where receiver is not null;
 create index on outbox (position) where position > 0;
 create index on outbox using hash (client_id) where client_id is not null;
 
@@ -418,7 +418,7 @@ begin
   if kept is not null then
     fields := string_to_array(kept, E'\x01,');
     for at in 1 .. cardinality(fields) by 2 loop
-      update outbox set is_undelivered = true,
+      update outbox set is_dead_letter = true,
         message = case fields[at + 1] when 'refused' then left(message, -1) || ',"isRefused":true}' else message end
       where id = fields[at];
     end loop;
@@ -427,13 +427,13 @@ begin
   if discarded is not null then
     fields := string_to_array(discarded, E'\x01,');
     for at in 1 .. cardinality(fields) by 2 loop
-      delete from outbox where receiver = fields[at] and is_undelivered;
+      delete from outbox where receiver = fields[at] and is_dead_letter;
       if fields[at + 1] = 'all' then delete from outbox where receiver = fields[at]; end if;
     end loop;
   end if;
   if sent is not null then
     fields := string_to_array(sent, E'\x01,');
-    insert into outbox (position, id, receiver, partition, index, place, characters, is_undelivered, message, client_id)
+    insert into outbox (position, id, receiver, partition, index, place, characters, is_dead_letter, message, client_id)
     select batch_position, fields[at + 0], fields[at + 1], fields[at + 2]::smallint, fields[at + 3]::bigint,
       fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean, fields[at + 7], nullif(fields[at + 8], '')
     from generate_series(1, cardinality(fields), 9) at;
@@ -511,7 +511,7 @@ begin
     from unnest(keys, numbers) k (key, number)
     left join lateral (select * from (
   select r.key, r.series, r.number, r.index, r.hash, r.expires_at, a.name as actor,
-    case when r.actor is not null and a.name is null then case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"takes":[]}}'
+    case when r.actor is not null and a.name is null then case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"accepts":[]}}'
   else '2 []{"value":null,"status":"stopped","context":null,"output":null}' end else r.outcome end as outcome
   from $schema.requests r left join lateral (
     select name from $schema.actor_rows where name = r.actor and born <= r.index offset 0) a on true) v where key = k.key and number = k.number offset 0) r on true
@@ -542,11 +542,11 @@ end $$;
 -- oldest first, so a higher epoch means an older message. Partitions are read in random order, so that none starves.
 -- Marks are used because a cursor could skip a transaction that commits late.
 create function find_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
-returns table (id text, receiver text, characters int, is_undelivered boolean) language plpgsql $settings as $$ begin
+returns table (id text, receiver text, characters int, is_dead_letter boolean) language plpgsql $settings as $$ begin
   perform mark_messages(known, known_epochs);
   return query
     select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
-      select o.id, o.receiver, o.characters, o.is_undelivered from outbox o
+      select o.id, o.receiver, o.characters, o.is_dead_letter from outbox o
       where o.partition = h.partition and o.epoch < h.epoch
       order by o.epoch desc, o.position, o.index, o.place limit most) o
     limit most;
@@ -555,7 +555,7 @@ end $$;
 -- Returns a receiver's oldest messages after after_id, limited by count (most) and by total size (most_characters). If
 -- own_epoch is given, only messages marked with that epoch are returned.
 create function oldest_messages(
-  name text, undelivered boolean, after_id text, own_epoch bigint, most int, most_characters int
+  name text, dead_letters boolean, after_id text, own_epoch bigint, most int, most_characters int
 ) returns setof text language plpgsql stable $settings as $$
 declare
   previous record;
@@ -565,7 +565,7 @@ begin
   select o.position, o.index, o.place into previous from outbox o where o.id = after_id;
   for found_one in
     select o.message, o.characters from outbox o
-    where o.receiver = name and o.is_undelivered = undelivered and o.epoch + 0 = coalesce(own_epoch, o.epoch)
+    where o.receiver = name and o.is_dead_letter = dead_letters and o.epoch + 0 = coalesce(own_epoch, o.epoch)
       and (o.position, o.index, o.place) > (coalesce(previous.position, -1), coalesce(previous.index, 0), coalesce(previous.place, 0))
     order by o.position, o.index, o.place limit most
   loop
@@ -577,7 +577,7 @@ end $$;
 
 -- Reads the messages of several receivers, as one JSON array each. Stops early at a size limit.
 create function read_messages(
-  known text[], known_epochs bigint[], names text[], undelivered boolean[], after_ids text[], epochs bigint[],
+  known text[], known_epochs bigint[], names text[], dead_letters boolean[], after_ids text[], epochs bigint[],
   limits int[], lengths int[]
 ) returns table (messages text) language plpgsql $settings as $$
 declare
@@ -586,7 +586,7 @@ begin
   perform mark_messages(known, known_epochs);
   for i in 1 .. cardinality(names) loop
     messages := '[' || array_to_string(array(
-      select oldest_messages(names[i], undelivered[i], after_ids[i], epochs[i], limits[i], lengths[i])), ',') || ']';
+      select oldest_messages(names[i], dead_letters[i], after_ids[i], epochs[i], limits[i], lengths[i])), ',') || ']';
     return next;
     bytes := bytes + octet_length(messages);
     exit when bytes >= 4000000;
@@ -638,7 +638,7 @@ begin
   loop
     swept := swept + 1;
     if old.kind = 'outcomes' then
-      update requests r set outcome = case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"takes":[]}}'
+      update requests r set outcome = case when starts_with(r.outcome, '{') then '{"type":"error","code":14,"text":"the actor has refused this request, and was deleted later","refusal":{"value":null,"accepts":[]}}'
   else '2 []{"value":null,"status":"stopped","context":null,"output":null}' end, actor = null where ctid = any(array(
         select ctid from requests where actor = old.name and index <= old.index limit most - erased));
       get diagnostics changed = row_count;
@@ -705,22 +705,22 @@ create function positions(names text[], homes smallint[]) returns table (place b
     from unnest(names, homes) with ordinality n (name, partition, place) join partitions p using (partition);
 end $$;
 
--- Reads actors for clients. undelivered counts an actor's dead letters, and oldest lists the oldest ones as JSON.
+-- Reads actors for clients. dead_letters counts an actor's dead letters, and oldest lists the oldest ones as JSON.
 create function read_actors(names text[], homes smallint[], most int, most_characters int) returns table (
-  "position" bigint, index bigint, since_ms bigint, view text, details text, listing text, undelivered bigint, oldest text
+  "position" bigint, index bigint, since_ms bigint, view text, details text, listing text, dead_letters bigint, oldest text
 ) language plpgsql stable $settings as $$
 declare
   bytes int := 0;
   own text;
 begin
-  for own, "position", index, since_ms, view, details, listing, undelivered in
+  for own, "position", index, since_ms, view, details, listing, dead_letters in
     select names[p.place], p.position, a.index, a.since_ms, a.view, a.details, a.listing,
-      (select count(*) from outbox o where o.receiver = names[p.place] and o.is_undelivered)
+      (select count(*) from outbox o where o.receiver = names[p.place] and o.is_dead_letter)
     from positions(names, homes) p
     left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
   loop
     oldest := '[]';
-    if undelivered > 0 then
+    if dead_letters > 0 then
       oldest := '[' || array_to_string(array(select oldest_messages(own, true, null, null, most, most_characters)), ',') || ']';
     end if;
     return next;
@@ -807,7 +807,7 @@ create view history as
 
 create view waiting_events as
   select sent ->> 'to' as receiver, row_number() over (partition by sent ->> 'to' order by position, index, place) as place,
-    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event, is_undelivered as undelivered
+    sent ->> 'from' as sender, as_jsonb(sent ->> 'event') as event, is_dead_letter
   from outbox, as_jsonb(message) sent;
 
 -- Returns the UTF-16 code units of a text.

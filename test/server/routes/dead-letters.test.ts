@@ -50,10 +50,10 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
   await restart(BEFORE);
   await client.actor('account', 'shop').resume();
   const shop = async () => (await ask('GET', '/actors/account/shop')).body;
-  await expect.poll(shop, PATIENT).toMatchObject({ context: { credited: [-1] }, undeliveredCount: COUNT });
+  await expect.poll(shop, PATIENT).toMatchObject({ context: { credited: [-1] }, deadLetterCount: COUNT });
   const numbers = Array.from({ length: COUNT }, (_, n) => n);
   const at = new Date(0).toJSON();
-  expect((await shop()).undelivered).toEqual(
+  expect((await shop()).deadLetters).toEqual(
     numbers.map((n) => ({ from: 'account/buyer', event: { type: 'REFUND', n, at } })),
   );
   // A new owner counts them, and they still block nothing.
@@ -65,17 +65,17 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
       async () => (await fetch(`${urls[0]}/metrics`, { headers: { connection: 'close' } })).text(),
       PATIENT,
     )
-    .toMatch(new RegExp(`^actorum_outbox_events 0$.*^actorum_undelivered_events ${COUNT}$`, 'ms'));
+    .toMatch(new RegExp(`^actorum_outbox_events 0$.*^actorum_dead_letters ${COUNT}$`, 'ms'));
 
   const file = join(directory, 'backup.jsonl');
   await runCommand(backupCommand, [urls[0] as string, file]);
   const copy = await ownNodes(BEFORE, 1, SILENT);
   await runCommand(restoreCommand, [copy.urls[0] as string, file]);
   const copied = async () => (await copy.ask('GET', '/actors/account/shop')).body;
-  await expect.poll(copied, PATIENT).toMatchObject({ undeliveredCount: COUNT });
+  await expect.poll(copied, PATIENT).toMatchObject({ deadLetterCount: COUNT });
   await copy.restart(AFTER);
   await expect.poll(async () => (await copied()).context.credited, PATIENT).toEqual([-1, -2, ...numbers]);
-  expect(await copied()).not.toHaveProperty('undelivered');
+  expect(await copied()).not.toHaveProperty('deadLetters');
 });
 
 it('an operator sees and discards them, and the history has the events that the state has ignored', async () => {
@@ -87,14 +87,14 @@ it('an operator sees and discards them, and the history has the events that the 
   await expect
     .poll(() => Promise.all([read('a'), read('a/b')]), PATIENT)
     .toMatchObject([
-      { status: 200, body: { undeliveredCount: 2 } },
-      { status: 404, body: { undeliveredCount: 1 } },
+      { status: 200, body: { deadLetterCount: 2 } },
+      { status: 404, body: { deadLetterCount: 1 } },
     ]);
   expect((await actors('show', 'account', 'a')).stdout).toMatch(
     /dead letters +REFUND from account\/buyer.*CLOSE .*from account\/buyer \(ignored\)/s,
   );
   await actors('discard', 'account', 'a');
-  expect([(await read('a')).body.undelivered, (await read('a/b')).body.undeliveredCount]).toEqual([
+  expect([(await read('a')).body.deadLetters, (await read('a/b')).body.deadLetterCount]).toEqual([
     undefined,
     1,
   ]);
@@ -103,7 +103,7 @@ it('an operator sees and discards them, and the history has the events that the 
     { cause: 'discard', ignored: false },
   ]);
   await client.actor('account', 'a/b').discard();
-  expect((await read('a/b')).body).not.toHaveProperty('undelivered');
+  expect((await read('a/b')).body).not.toHaveProperty('deadLetters');
 });
 
 it('an operator sees and discards those for a type that the code lacks', async () => {
@@ -115,9 +115,9 @@ it('an operator sees and discards those for a type that the code lacks', async (
   const read = () => ask('GET', '/actors/audit/a');
   await ask('PUT', '/actors/sender/a', {});
   await restart({ sender });
-  const undelivered = [{ from: 'sender/a', event: { type: 'NOTE' } }];
-  await expect.poll(read, PATIENT).toMatchObject({ status: 404, body: { undelivered } });
+  const deadLetters = [{ from: 'sender/a', event: { type: 'NOTE' } }];
+  await expect.poll(read, PATIENT).toMatchObject({ status: 404, body: { deadLetters } });
   expect((await ask('POST', '/actors/audit/b/discard', {})).status).toBe(404);
   expect((await ask('POST', '/actors/audit/a/discard', {})).status).toBe(200);
-  expect((await read()).body).not.toHaveProperty('undelivered');
+  expect((await read()).body).not.toHaveProperty('deadLetters');
 });
