@@ -67,7 +67,7 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
   },
   {
     bug: 'a key reports its version as its create revision',
-    problem: 'fencing token',
+    problem: 'a register stores what the transaction planned',
     plant: () =>
       vi.spyOn(KeyStore.prototype, 'scan').mockImplementation(function* (this: KeyStore, ...given) {
         for (const item of scan.apply(this, given)) yield { ...item, created: item.version };

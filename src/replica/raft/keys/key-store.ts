@@ -1,4 +1,6 @@
 import type { Subject } from 'rxjs';
+import { invariant } from '../../../../machines/assert.ts';
+import { sameJson } from '../../../../machines/json.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
 import type { Transaction, TransactionResult } from '../../../../machines/keys/transactions.ts';
 import {
@@ -12,7 +14,7 @@ import type { CompactOperation, KeyOperation, Outcome } from '../../../../machin
 import { bytesToText } from '../../../protocol/key-bytes.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { merged } from '../../../util/sorted-map.ts';
-import { decodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../key-registers.ts';
+import { decodeKey, encodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../key-registers.ts';
 import type { StateItems } from '../state-items.ts';
 import { KeyHistory } from './history.ts';
 import { Leases, moveKey } from './leases.ts';
@@ -128,7 +130,11 @@ export class KeyStore implements KeyReader {
   #transact(transaction: Transaction): Outcome {
     const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH);
     if (plan.type === 'error') return plan;
-    for (const [key, state] of plan.writes) this.#write(key, state);
+    for (const [key, state] of plan.writes) {
+      this.#write(key, state);
+      const isAsPlanned = sameJson(this.#items.get(STRING_KEYS + key) ?? null, state && encodeKey(state));
+      invariant(isAsPlanned, 'a register stores what the transaction planned', () => key);
+    }
     return { type: 'txn_ok', result: JSON.stringify(plan.result) };
   }
 
@@ -156,7 +162,10 @@ export class KeyStore implements KeyReader {
     else return;
     if (!name.startsWith(STRING_KEYS)) return;
     const key = name.slice(STRING_KEYS.length);
-    moveKey(this.#items, key, leaseOf(before), leaseOf(after));
+    const lease = leaseOf(after);
+    if (lease !== null && lease !== leaseOf(before))
+      invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
+    moveKey(this.#items, key, leaseOf(before), lease);
     this.#history.record(this.#index, key, before ?? null);
   }
 

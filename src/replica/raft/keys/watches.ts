@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
 import { estimateSize, unlessDamaged } from '../state-items.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
@@ -28,6 +29,8 @@ type Watcher = {
   readonly sink: WatchSink;
   /** The sink needs no change up to this revision. While it is synced, it needs none up to `#published` either. */
   after: number;
+  /** The revision of the latest change that the sink has got, or the one after which the watch began. */
+  delivered: number;
   state: 'behind' | 'synced' | 'ended';
 };
 
@@ -51,7 +54,7 @@ export class KeyWatches {
 
   /** Prepares a watch of the changes after a revision, which may be a future one. `resume` starts it. */
   open(range: KeyRange, after: number, sink: WatchSink): KeyWatch {
-    const watcher: Watcher = { range, sink, after, state: 'behind' };
+    const watcher: Watcher = { range, sink, after, delivered: after, state: 'behind' };
     this.#size += 1;
     return {
       get isSynced() {
@@ -69,7 +72,7 @@ export class KeyWatches {
       if (history.floor > this.#published) return this.resynchronize();
       for (const [watcher, changes] of this.#distribute(history)) {
         if (watcher.state !== 'synced' || watcher.after >= history.revision) continue;
-        if (watcher.sink.isReady()) watcher.sink.send(changes);
+        if (watcher.sink.isReady()) deliver(watcher, changes);
         else this.#fallBehind(watcher);
       }
     }
@@ -110,7 +113,7 @@ export class KeyWatches {
       if (!sink.isReady()) return;
       const batch = takeBatch(history.changes(watcher.after, range));
       watcher.after = batch.through ?? history.revision;
-      if (batch.changes.length > 0) sink.send(batch.changes);
+      if (batch.changes.length > 0) deliver(watcher, batch.changes);
     }
   }
 
@@ -136,6 +139,15 @@ export class KeyWatches {
     watcher.state = 'ended';
     this.#size -= 1;
   }
+}
+
+function deliver(watcher: Watcher, changes: readonly KeyChange[]): void {
+  const before = watcher.delivered;
+  for (const { revision } of changes) {
+    invariant(revision > before && revision >= watcher.delivered, "a watcher's revisions increase");
+    watcher.delivered = revision;
+  }
+  watcher.sink.send(changes);
 }
 
 const ALL_KEYS: KeyRange = { from: '', to: null };
