@@ -10,7 +10,7 @@ import { monotonicMs, sleep, wallMs } from '../../src/host/clock.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { measureMemory } from '../../test/support/memory.ts';
-import { freePorts } from '../../test/support/served-cluster.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { Connection } from '../peers/sockets.ts';
 import { progress } from '../script.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { transformSync } from 'esbuild';
-import { freePorts } from '../../test/support/served-cluster.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { eventually, type Program, type Workspace } from './workspace.ts';
 
 /** What the recipes for applications share. They run the code blocks of the documentation, and not copies of them. */

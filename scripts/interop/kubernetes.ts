@@ -7,7 +7,7 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { readText } from '../../test/server/plain-request.ts';
-import { freePorts } from '../../test/support/served-cluster.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { startCluster } from './etcd-cluster.ts';
 import { eventually, type Recipe, type Workspace } from './workspace.ts';
 

@@ -4,8 +4,8 @@ import { chownSync, existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { POSTGRES_PROGRAM } from '../../test/support/postgres.ts';
-import { freePorts } from '../../test/support/served-cluster.ts';
 import { startCluster } from './etcd-cluster.ts';
 import { eventually, type Recipe, signalIfRunning, type Workspace } from './workspace.ts';
 

@@ -12,8 +12,8 @@ import { signWebhook } from '../../examples/billing/app.ts';
 import type { Actors } from '../../examples/billing/subscription.ts';
 import { freshSeed } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { freePorts } from '../support/ports.ts';
 import { newSchema } from '../support/postgres.ts';
-import { freePorts } from '../support/served-cluster.ts';
 
 /** Runs examples/billing on three servers that are killed in turn. A month lasts two seconds. */
 

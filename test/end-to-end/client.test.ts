@@ -1,25 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
-import { ServedCluster } from '../support/served-cluster.ts';
 
 /** The client with real nodes that are really killed. */
 
-const dir = mkdtempSync(join(tmpdir(), 'client-cluster-'));
-let nodes: ServedCluster;
-
-beforeAll(async () => {
-  nodes = await ServedCluster.start(dir);
-});
-afterAll(async () => {
-  await nodes?.close();
-  rmSync(dir, { recursive: true, force: true });
-});
-
 it.runIf(SOAK)('loses and repeats nothing while leaders are killed, paused and restarted', async () => {
+  const nodes = await ServedCluster.start(['n1', 'n2', 'n3']);
+  onTestFinished(() => nodes.end());
   const WRITERS = 8;
   const clients = Array.from({ length: WRITERS }, () => connect(nodes.urls, { deadlineMs: 60_000 }));
   const [observer] = clients;
@@ -40,13 +28,14 @@ it.runIf(SOAK)('loses and repeats nothing while leaders are killed, paused and r
   for (const fault of ['SIGKILL', 'SIGSTOP', 'SIGTERM', 'SIGKILL'] as const) {
     const before = added;
     await expect.poll(() => added, { timeout: 60_000 }).toBeGreaterThan(before + 20);
-    const leader = (await nodes.leader('n1')) ?? 'n1';
-    if (fault === 'SIGSTOP') nodes.signal(leader, fault);
+    const leader = await leaderOf(nodes.urls);
+    if (fault === 'SIGSTOP') nodes.pause(leader);
     else await nodes.stop(leader, fault);
     const during = added;
     await expect.poll(() => added, { timeout: 60_000 }).toBeGreaterThan(during + 20);
-    if (fault === 'SIGSTOP') nodes.signal(leader, 'SIGCONT');
-    else await nodes.launch(leader);
+    if (fault === 'SIGSTOP') nodes.resume(leader);
+    else nodes.run(leader);
+    await nodes.ready(leader);
   }
   isOver = true;
   await writing;

@@ -4,8 +4,8 @@ import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
+import { freePorts } from '../support/ports.ts';
 import { newSchema } from '../support/postgres.ts';
-import { freePorts } from '../support/served-cluster.ts';
 
 /** Uses a project of `actorum new app` as its developer and its users would. installed-package.test.ts creates it. */
 

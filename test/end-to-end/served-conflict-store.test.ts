@@ -1,8 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createConnection, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
@@ -10,8 +7,9 @@ import { type Cluster, connect, type RequestFailed } from '../../src/client/inde
 import type { HistoryEvent } from '../../src/testing/histories/history.ts';
 import { checkSurvival } from '../../src/testing/histories/survival.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
 import { MORE, SOAK } from '../support/more.ts';
-import { freePorts, ServedCluster } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 
 /** Three processes of `actorum serve --workload lww-kv` under partitions, kills and skewed clocks. */
 
@@ -45,7 +43,8 @@ async function startNetwork() {
   }
   return {
     args: (node: string) => [
-      `--cluster=${NODES.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join()}`,
+      '--cluster',
+      NODES.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join(),
       `--listen=127.0.0.1:${ports[NODES.length + NODES.indexOf(node)]}`,
     ],
     /** Cuts a node off from the others; null heals the partition. */
@@ -59,7 +58,7 @@ async function startNetwork() {
 /** Clients that read a key at one node, and replace what they have read at another. */
 function createClients(cluster: ServedCluster, mode: Mode) {
   const history: HistoryEvent[] = [];
-  const clients = new Map(NODES.map((node) => [node, connect(cluster.urlOf(node), { deadlineMs: 2000 })]));
+  const clients = new Map(NODES.map((node) => [node, connect(cluster.url(node), { deadlineMs: 2000 })]));
   const record = (event: Omit<HistoryEvent, 'index' | 'timeMs'>) =>
     history.push({ ...event, index: history.length, timeMs: performance.now() });
 
@@ -115,13 +114,14 @@ async function readOne(client: Cluster, key: string) {
 async function run(mode: Mode) {
   const prng = new Prng(SEED);
   const network = await startNetwork();
-  const folder = mkdtempSync(join(tmpdir(), 'actorum-conflict-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const cluster = await ServedCluster.start(folder, NODES, (node) => [
-    ...['--workload', 'lww-kv', '--mode', mode, '--clock-offset-ms', `${CLOCK_OFFSETS_MS[node]}`],
-    ...network.args(node),
-  ]);
-  onTestFinished(() => cluster.close());
+  const cluster = await ServedCluster.plan(NODES);
+  onTestFinished(() => cluster.end());
+  const launch = (node: string) => {
+    const clock = ['--clock-offset-ms', `${CLOCK_OFFSETS_MS[node]}`];
+    cluster.run(node, '--workload', 'lww-kv', '--mode', mode, ...clock, ...network.args(node));
+    return cluster.ready(node);
+  };
+  await Promise.all(NODES.map(launch));
   const { history, read, change } = createClients(cluster, mode);
   const acknowledge = async (key: string, node: string) => {
     while (!(await change('write', key, node, node)));
@@ -153,7 +153,7 @@ async function run(mode: Mode) {
       await acknowledge(key, victim);
       // Only the disk of the victim has its latest writes.
       await cluster.stop(victim, 'SIGKILL');
-      await cluster.launch(victim);
+      await launch(victim);
       network.isolate(null);
       await sleep(300);
     }

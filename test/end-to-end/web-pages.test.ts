@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 import { NodeProcess } from './node-process.ts';
 
 // A page of any site can send a POST to a port of this machine. Such a request once removed a member.

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { freePorts } from '../support/ports.ts';
 import { isInstalled } from '../support/programs.ts';
-import { freePorts } from '../support/served-cluster.ts';
 
 /** Runs the commands of the README in their order, in a copy of the repository. */
 

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { emptyLog } from '../../machines/raft/log.ts';
 import { type ClusterHealth, type HealthHost, HealthMonitor } from '../../src/stores/raft/health.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 
 /**
  * A follower that had applied nothing answered `/ready` with 200. A rolling restart then stopped the next node, and all

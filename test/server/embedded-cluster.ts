@@ -8,7 +8,7 @@ import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 import { codeOf } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
 

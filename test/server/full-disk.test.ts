@@ -8,7 +8,7 @@ import { adminCommand } from '../../src/cli/admin.ts';
 import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { readText, sendPlainly } from './plain-request.ts';
 

@@ -6,8 +6,8 @@ import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
 import { makeFastFolder } from '../support/fast-folder.ts';
 import { SOAK } from '../support/more.ts';
+import { freePorts } from '../support/ports.ts';
 import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
-import { freePorts } from '../support/served-cluster.ts';
 import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
 

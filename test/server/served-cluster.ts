@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import type { Namespaces } from '../support/namespaces.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 
 type Served = { readonly process: ChildProcess; output: string };
 

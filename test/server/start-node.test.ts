@@ -13,7 +13,7 @@ import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serving.ts';
 import type { bystander } from '../support/bystander.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { codeOf, STEP_TIMEOUT_MS } from './in-process.ts';
 

@@ -1,4 +1,4 @@
-import { freePorts } from './served-cluster.ts';
+import { freePorts } from './ports.ts';
 
 /** `http` is the address for clients, and `peer` that for other members. */
 export type Member = { readonly name: string; readonly http: string; readonly peer: string };

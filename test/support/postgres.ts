@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { makeFastFolder } from './fast-folder.ts';
-import { freePorts } from './served-cluster.ts';
+import { freePorts } from './ports.ts';
 
 /** Real PostgreSQL servers and PgBouncer, in temporary folders. Each ends with the process that has started it. */
 

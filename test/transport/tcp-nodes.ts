@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import type { TcpOptions } from '../../src/transport/tcp.ts';
-import { freePorts } from '../support/served-cluster.ts';
+import { freePorts } from '../support/ports.ts';
 import { type TestNode, tcpNode } from './nodes.ts';
 
 const nodes: TestNode[] = [];

@@ -11,8 +11,8 @@ import { directoryStorage } from '../../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../../src/replica/replica.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
+import { freePorts } from '../../support/ports.ts';
 import { isInstalled } from '../../support/programs.ts';
-import { freePorts } from '../../support/served-cluster.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { makeFolder, startConflictNode } from '../conflict-nodes.ts';
 

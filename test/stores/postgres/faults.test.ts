@@ -10,8 +10,8 @@ import {
 } from '../../../src/testing/histories/index.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { MORE, SOAK } from '../../support/more.ts';
+import { freePorts } from '../../support/ports.ts';
 import { hasPostgres, PostgresServer } from '../../support/postgres.ts';
-import { freePorts } from '../../support/served-cluster.ts';
 import { DatabaseProxy } from './proxy.ts';
 
 /** Three worker processes under load, while they and their database fail in all ways that the store must survive. */

@@ -18,7 +18,7 @@ import { Tracer } from '../../../src/trace/tracer.ts';
 import { StatelySender } from '../../../src/ui/inspect/stately.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { runCommand } from '../../support/command.ts';
-import { freePorts } from '../../support/served-cluster.ts';
+import { freePorts } from '../../support/ports.ts';
 import { HEADER } from './run.ts';
 
 type Message = {
