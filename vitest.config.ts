@@ -19,7 +19,7 @@ const FILES = ['test', 'examples']
 
 /** Imports and calls of tests that wait for timers, sockets or other processes. A wrong guess only costs time. */
 const SIGNS_OF_WAITING =
-  /child_process|timers\/promises|\.poll\(|sleep\(|node:net|startNode|testCommand|\/(browser|ports|postgres|ran|node-process|(own|conflict)-nodes|inner-node|(served|embedded)-cluster)\.ts'/;
+  /child_process|timers\/promises|\.poll\(|sleep\(|node:net|startNode|testCommand|\/(browser|ports|postgres|ran|node-process|(own|conflict)-nodes|three-nodes|inner-node|(served|embedded)-cluster)\.ts'/;
 
 function waits(file: string): boolean {
   return SIGNS_OF_WAITING.test(readFileSync(new URL(file, import.meta.url), 'utf8'));

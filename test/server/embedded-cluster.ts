@@ -8,9 +8,12 @@ import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
+import { NetworkNode } from '../../src/stores/raft/network-node.ts';
 import { freePorts } from '../support/ports.ts';
 import { codeOf } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
+
+const { receive, deliver } = NetworkNode.prototype;
 
 /**
  * Nodes of `actorum serve` in the process of the test, until its end. They have real ports and data directories, and
@@ -34,14 +37,18 @@ export class EmbeddedCluster {
     return cluster;
   }
 
-  /** Finds addresses for these nodes, and starts none. */
+  /**
+   * Finds addresses for these nodes, and starts none.
+   * @param onEnd registers the function that stops them
+   */
   static async plan(
     ids: readonly string[],
     machines: readonly AnyStateMachine[] = [],
+    onEnd: (end: () => Promise<void>) => void = onTestFinished,
   ): Promise<EmbeddedCluster> {
     const cluster = new EmbeddedCluster();
     cluster.#machines = machines;
-    onTestFinished(() => cluster.#end());
+    onEnd(() => cluster.#end());
     const ports = await freePorts(2 * ids.length);
     cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
     for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i] as number);
@@ -120,6 +127,31 @@ export class EmbeddedCluster {
     const node = this.#nodes.get(id)?.node;
     if (node !== undefined) node.handOver = (done) => done();
     await this.stop(id);
+  }
+
+  /** Drops all messages between a Raft node and the others, until `heal`. Clients still reach it. */
+  isolate(id: string): void {
+    for (const [to, { node }] of this.#nodes) {
+      if (node === undefined) continue;
+      node.receive = (lines, from) => {
+        if (from !== id && to !== id) receive.call(node, lines, from);
+      };
+    }
+  }
+
+  /** Drops the leader's appends to a follower, until `heal`. The leader still answers the requests that it forwards. */
+  withholdLog(id: string): void {
+    const node = this.#nodes.get(id)?.node as NetworkNode;
+    node.deliver = (messages) =>
+      deliver.call(
+        node,
+        messages.filter(({ type }) => type !== 'append.request'),
+      );
+  }
+
+  heal(): void {
+    for (const { node } of this.#nodes.values())
+      if (node !== undefined) Object.assign(node, { receive, deliver });
   }
 
   async #end(): Promise<void> {
