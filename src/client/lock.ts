@@ -48,21 +48,20 @@ export async function acquire(
     const { index: token } = await transact(connection, { success: [put] }, { signal });
     const isHeld = { key, created: token };
     const query = { compare: [isHeld], success: [{ type: 'get', prefix }] } as const;
-    for (;;) {
-      const { succeeded, results } = await transact(connection, query, {
-        signal,
-        consistency: 'linearizable',
-      });
-      if (!succeeded || lease.signal.aborted) throw lostPlace(name);
-      // A further slash belongs to a lock with a longer name.
-      const ahead = (results[0]?.items ?? []).filter(
-        (one) => one.created < token && !one.key.includes('/', prefix.length),
-      );
-      const [predecessor] = ahead.sort((a, b) => b.created - a.created);
-      if (predecessor === undefined) break;
-      await awaitDeletion(connection, predecessor.key, lease.signal, signal);
-      if (signal?.aborted) throw abortedWait(name, signal);
-    }
+    await awaitTurn(prefix, token, {
+      async list() {
+        const { succeeded, results } = await transact(connection, query, {
+          signal,
+          consistency: 'linearizable',
+        });
+        if (!succeeded || lease.signal.aborted) throw lostPlace(name);
+        return results[0]?.items ?? [];
+      },
+      async awaitDeletion(predecessor) {
+        await awaitDeletion(connection, predecessor, lease.signal, signal);
+        if (signal?.aborted) throw abortedWait(name, signal);
+      },
+    });
     // Another client may delete the key. If the watch fails, the next renewal still notices the end of the lease.
     awaitDeletion(connection, key, lease.signal).then(
       () => (lease.signal.aborted ? undefined : giveUp()),
@@ -72,6 +71,26 @@ export async function acquire(
   } catch (error) {
     void giveUp();
     throw error;
+  }
+}
+
+/** The keys of a lock, as one waiting client reaches them. The simulator has its own transport. */
+type LockQueue = {
+  /** Reads the keys linearizably. Throws if the client's own key is gone. */
+  list(): Promise<readonly { readonly key: string; readonly created: number }[]>;
+  awaitDeletion(key: string): Promise<void>;
+};
+
+/** Resolves when no key of the lock is older than `token`. A predecessor may give up, so its deletion is not enough. */
+export async function awaitTurn(prefix: string, token: number, queue: LockQueue): Promise<void> {
+  for (;;) {
+    // A further slash belongs to a lock with a longer name.
+    const ahead = (await queue.list()).filter(
+      ({ key, created }) => created < token && !key.includes('/', prefix.length),
+    );
+    const [predecessor] = ahead.sort((a, b) => b.created - a.created);
+    if (predecessor === undefined) return;
+    await queue.awaitDeletion(predecessor.key);
   }
 }
 

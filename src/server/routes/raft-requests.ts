@@ -59,13 +59,15 @@ export async function awaitStreamStart(node: ServedNode, after: number | null): 
   return after ?? latest;
 }
 
+type ReadNode = Pick<ServedNode, 'id' | 'status' | 'request' | 'reaches'>;
+
 /**
  * Waits until a request may read this node's own state. Every route calls it before such a read.
  * @param seen the token of the client's session, or null for a linearizable read
  * @returns the index that the node had to reach
  * @throws HttpError 503 if the client should ask another node, or ask again later
  */
-export async function awaitReadable(node: ServedNode, seen: number | null): Promise<number> {
+export async function awaitReadable(node: ReadNode, seen: number | null): Promise<number> {
   const { readObstacle } = node.status();
   // These can last long, and another node answers a session at once.
   if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
@@ -88,7 +90,7 @@ export async function awaitReadTurn(node: ServedNode, seen: number | null): Prom
 }
 
 /** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */
-async function latestIndex(node: ServedNode): Promise<number> {
+async function latestIndex(node: ReadNode): Promise<number> {
   const { outcome, index } = await node.request({ type: 'read', key: null }, ENVELOPE_BYTES);
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return index;
@@ -98,7 +100,7 @@ async function latestIndex(node: ServedNode): Promise<number> {
  * Waits until this node has applied the log up to `index`.
  * @throws HttpError 503 on timeout, or while a backup is being restored
  */
-async function catchUp(node: ServedNode, index: number): Promise<void> {
+async function catchUp(node: ReadNode, index: number): Promise<void> {
   if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
     throw unavailable(`this node has not reached index ${index} yet`);
   if (node.status().isRestoring) throw failure(RESTORING);

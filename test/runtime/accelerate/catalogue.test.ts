@@ -96,7 +96,7 @@ function sample<T>(all: readonly T[], count: number): readonly T[] {
 }
 
 describe('every accelerated chart of the catalogue behaves like XState', () => {
-  beforeAll(() => {
+  beforeAll(async () => {
     for (const [workload, seeds] of SEEDS) {
       for (const seed of seeds) {
         const drawn = { ...drawOptions(seed, workload), seconds: 4 };
@@ -108,7 +108,7 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
       simulateActors(order, 1, { nodes: '3', 'time-limit': '4', rate: '100', nemesis: 'kill:leader' })
         .failure,
     ).toBeNull();
-    for (const seed of [1, 2]) expect(new KeyRun(seed).check().problems).toEqual([]);
+    for (const seed of [1, 2]) expect((await new KeyRun(seed).check()).problems).toEqual([]);
     // The simulator has no PostgreSQL, so these steps come from the model checker.
     const workers = {
       nodes: 2,

@@ -16,8 +16,9 @@ afterEach(() => {
 
 it.each(seedsFrom(0, MORE).map((group) => group * GROUP + 1))(
   'transactions, watches and locks are right in ten seeds from %i',
-  (first) => {
-    const results = seedsFrom(first, GROUP).map((seed) => ({ seed, ...new KeyRun(seed).check() }));
+  async (first) => {
+    const results = [];
+    for (const seed of seedsFrom(first, GROUP)) results.push({ seed, ...(await new KeyRun(seed).check()) });
     expect(results.filter(({ problems }) => problems.length > 0)).toEqual([]);
     for (const figure of ['transactions', 'events', 'locks', 'expiries'] as const)
       expect(
@@ -27,7 +28,13 @@ it.each(seedsFrom(0, MORE).map((group) => group * GROUP + 1))(
   },
 );
 
-const { scan } = KeyStore.prototype;
+it('a seed determines its run, although the clients are async functions', async () => {
+  const [first, second] = [new KeyRun(1), new KeyRun(1)];
+  expect(await first.check()).toEqual(await second.check());
+  expect(first.run().traceHash).toBe(second.run().traceHash);
+});
+
+const { scan, query } = KeyStore.prototype;
 const { open } = KeyWatches.prototype;
 const { checkTimes } = Leases.prototype;
 const { undo } = KeyHistory.prototype;
@@ -74,6 +81,17 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
       }),
   },
   {
+    bug: 'a list of the queue lacks the holder of the lock',
+    problem: 'hold the lock together',
+    plant: () =>
+      vi.spyOn(KeyStore.prototype, 'query').mockImplementation(function (this: KeyStore, transaction) {
+        return query.call(
+          this,
+          transaction.compare.length > 0 ? { ...transaction, success: [] } : transaction,
+        );
+      }),
+  },
+  {
     bug: 'the leader expires leases one tick ahead',
     problem: 'ended early',
     plant: () =>
@@ -83,9 +101,9 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
   },
 ];
 
-it.each(BUGS)('the checkers notice if $bug', ({ problem, plant }) => {
+it.each(BUGS)('the checkers notice if $bug', async ({ problem, plant }) => {
   plant();
-  expect(seedsFrom(1, 100).some((seed) => new KeyRun(seed).check().problems.join().includes(problem))).toBe(
-    true,
-  );
+  for (const seed of seedsFrom(1, 100))
+    if ((await new KeyRun(seed).check()).problems.join().includes(problem)) return;
+  expect.fail(`no seed reports "${problem}"`);
 });

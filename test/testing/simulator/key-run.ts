@@ -7,11 +7,15 @@ import {
   transactionOf,
 } from '../../../machines/keys/transactions.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
-import { isDefinite, type KeyOperation } from '../../../machines/operations.ts';
+import { type ClientOperation, isDefinite } from '../../../machines/operations.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
+import { HttpError } from '../../../src/actors/model/errors.ts';
+import { awaitTurn } from '../../../src/client/lock.ts';
+import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
+import { awaitReadable } from '../../../src/server/routes/raft-requests.ts';
 import type { ClusterNode } from '../../../src/stores/raft/node.ts';
 import type { EventType, HistoryEvent } from '../../../src/testing/histories/history.ts';
 import { checkTransactions } from '../../../src/testing/histories/transactions/check.ts';
@@ -24,8 +28,8 @@ import { WORKLOADS } from '../../../src/testing/workloads/index.ts';
 import type { Workload } from '../../../src/testing/workloads/workload.ts';
 import { checkLeases, checkLocks, checkWatch, type HeldLease, type Watched } from './key-checkers.ts';
 
-/** A part of a client. It yields a function that starts something, and calls back when the client may go on. */
-type Script<Result = void> = Generator<(resume: () => void) => void, Result, undefined>;
+/** Ends one round of a client, whose node is down or whose lease has ended. */
+class GaveUp extends Error {}
 
 const LISTS = ['list/a', 'list/b', 'list/c'];
 const TIMEOUT_MS = 1000;
@@ -37,7 +41,9 @@ export class KeyRun extends LogRun {
   readonly #history: HistoryEvent[] = [];
   readonly #watches: Watched[] = [];
   readonly #leases: HeldLease[] = [];
+  readonly #errors: string[] = [];
   #lastElement = 0;
+  #hasResumedClient = false;
 
   constructor(seed: number) {
     const create = simulatedCore(() => TYPES);
@@ -51,12 +57,19 @@ export class KeyRun extends LogRun {
   }
 
   /** Performs the run. Returns what is wrong, and how much was checked. */
-  check() {
+  async check() {
+    while (!this.isOver) {
+      this.#hasResumedClient = false;
+      this.advance(Number.POSITIVE_INFINITY, () => this.#hasResumedClient);
+      // Virtual time stands still until the client waits again, so the run stays deterministic.
+      await yieldToEventLoop();
+    }
     const { failure } = this.run();
     const changes = this.invariants.reference.listChanges();
     const { verdict, committed } = checkTransactions(this.#history);
     const problems = [
       failure,
+      ...this.#errors,
       verdict === 'illegal' ? 'the transactions are not strictly serializable' : null,
       ...this.#watches.map((watch) => checkWatch(watch, changes)),
       checkLocks(this.#leases),
@@ -73,12 +86,10 @@ export class KeyRun extends LogRun {
 
   protected override *beforeClients(): Phase {
     yield* super.beforeClients();
-    for (let i = 0; i < 2; i += 1) {
-      this.#repeat(() => this.#append());
-      this.#repeat(() => this.#holdLock());
-    }
-    this.#repeat(() => this.#readLists());
-    for (const prefix of ['', 'list/', 'list/a']) this.#repeat(() => this.#watch(prefix));
+    for (let i = 0; i < 2; i += 1) void this.#repeat(() => this.#append());
+    for (let i = 0; i < 3; i += 1) void this.#repeat(() => this.#holdLock());
+    void this.#repeat(() => this.#readLists());
+    for (const prefix of ['', 'list/', 'list/a']) void this.#repeat(() => this.#watch(prefix));
   }
 
   protected override *recover(): Phase {
@@ -97,7 +108,7 @@ export class KeyRun extends LogRun {
   }
 
   /** Appends to some lists and reads the others, on condition that the former have not changed since it read them. */
-  *#append(): Script {
+  async #append(): Promise<void> {
     const found = this.#readLocally(this.#pickHost(), transactionOf(...LISTS.map(get)));
     if (found === null) return;
     const lists = LISTS.map((key, i) => ({
@@ -121,61 +132,79 @@ export class KeyRun extends LogRun {
           : ['append', key, element],
       );
     const complete = this.#invoke(describe());
-    const result = yield* this.#transact({ ...transactionOf(...steps, other), compare });
+    const result = await this.#transact({ ...transactionOf(...steps, other), compare });
     if (typeof result === 'string') complete(result, describe());
     else if (result.succeeded) complete('ok', describe(result));
     else complete('fail', describe());
   }
 
-  /** Reads as the routes do: it asks the leader for its index, and then reads that moment from the node's own state. */
-  *#readLists(): Script {
+  /** Reads the first list at once, and the others later at the same revision, as further pages do. */
+  async #readLists(): Promise<void> {
     const host = this.#pickHost();
     const complete = this.#invoke(LISTS.map((key) => ['r', key, null]));
-    const index = (yield* this.#ask({ type: 'read', key: null }, host))?.index;
-    yield* this.#sleep(100);
-    const state = nodeOf(host)?.replica.state;
-    if (index == null || state === undefined || state.revision < index) return;
-    const revision = Math.min(index, state.keys.revision);
-    const result = this.#readLocally(host, transactionOf(...LISTS.map((key) => ({ ...get(key), revision }))));
-    if (result !== null)
-      complete(
-        'ok',
-        LISTS.map((key, i) => ['r', key, itemsOf(result, i)[0]?.value ?? null]),
-      );
+    const first = await this.#read(host, transactionOf(...LISTS.slice(0, 1).map(get)));
+    await this.#sleep(100);
+    const { revision } = first;
+    const rest = await this.#read(
+      host,
+      transactionOf(...LISTS.slice(1).map((key) => ({ ...get(key), revision }))),
+      revision,
+    );
+    const whole = { ...first, results: [...first.results, ...rest.results] };
+    complete(
+      'ok',
+      LISTS.map((key, i) => ['r', key, itemsOf(whole, i)[0]?.value ?? null]),
+    );
   }
 
-  /** Queues for a lock as the client library does, renews its lease at random times, and may abandon it. */
-  *#holdLock(): Script {
+  /** Queues for a lock, and renews its lease at random times. It may give up, release the lock, or abandon it. */
+  async #holdLock(): Promise<void> {
     const id = String(this.#leases.length + 1);
     const ttlMs = this.#random.pick([200, 500, 1200]);
     const lease: HeldLease = { id, lastsUntilMs: 0, revokedMs: null, expiredMs: null, lock: null };
     this.#leases.push(lease);
-    const queue = transactionOf(put(`lock/${id}`, 1, id), put(`up/${id}`, 1, id), {
-      ...get(''),
-      range: rangeOfPrefix('lock/'),
-    });
     for (let round = 0; round < 3 && this.#isActive; round += 1) {
       const sentMs = this.schedule.nowMs;
-      const answer = yield* this.#ask(
+      const answer = await this.#ask(
         round === 0 ? { type: 'lease', action: 'grant', id, ttlMs } : { type: 'lease', action: 'renew', id },
       );
       if (answer?.outcome.type !== 'lease_ok') return;
       lease.lastsUntilMs = sentMs + ttlMs;
-      const result = lease.lock === null ? yield* this.#transact(queue) : 'fail';
-      const [oldest] =
-        typeof result === 'string' ? [] : itemsOf(result, 2).toSorted((a, b) => a.created - b.created);
-      if (oldest?.lease === id)
-        lease.lock = { token: oldest.created, askedMs: sentMs, grantedMs: this.schedule.nowMs };
+      if (round === 0) void this.#attempt(this.#acquire(lease));
       if (lease.lock !== null && this.#random.chance(0.5)) break;
-      yield* this.#sleep(1.3 * ttlMs);
+      await this.#sleep(1.3 * ttlMs);
     }
     if (this.#random.chance(0.4) || !this.#isActive) return;
     lease.revokedMs = this.schedule.nowMs;
-    yield* this.#ask({ type: 'lease', action: 'revoke', id });
+    await this.#ask({ type: 'lease', action: 'revoke', id });
+  }
+
+  /** Waits for the lock with the client library's own algorithm. */
+  async #acquire(lease: HeldLease): Promise<void> {
+    const { id } = lease;
+    const askedMs = this.schedule.nowMs;
+    const queued = await this.#transact(transactionOf(put(`lock/${id}`, 1, id), put(`up/${id}`, 1, id)));
+    if (typeof queued === 'string') return;
+    const token = queued.revision;
+    const query = {
+      ...transactionOf({ ...get(''), range: rangeOfPrefix('lock/') }),
+      compare: [isWrittenAt(`lock/${id}`, token)],
+    };
+    const list = async () => {
+      const result = await this.#read(this.#pickHost(), query);
+      if (!result.succeeded || !this.#isActive) throw new GaveUp();
+      return itemsOf(result, 0);
+    };
+    const awaitDeletion = async (key: string) => {
+      do await this.#sleep(300);
+      while ((await list()).some((item) => item.key === key));
+    };
+    await awaitTurn('lock/', token, { list, awaitDeletion });
+    lease.lock = { token, askedMs, grantedMs: this.schedule.nowMs };
   }
 
   /** Reads slowly, and moves from node to node, until the history no longer has its next changes. */
-  *#watch(prefix: string): Script {
+  async #watch(prefix: string): Promise<void> {
     const after = nodeOf(this.#pickHost())?.keys.history.floor ?? 0;
     const watched: Watched = { prefix, after, through: after, batches: [] };
     this.#watches.push(watched);
@@ -209,7 +238,7 @@ export class KeyRun extends LogRun {
         isReady = true;
         watch?.resume();
         if (watch?.isSynced) watched.through = Math.max(watched.through, node?.replica.state.revision ?? 0);
-        yield* this.#sleep(400);
+        await this.#sleep(400);
       } while (nodeOf(host) === node && this.#random.chance(0.8));
       watch?.cancel();
     }
@@ -230,41 +259,67 @@ export class KeyRun extends LogRun {
     return add;
   }
 
+  /** Reads behind the routes' own barrier. `seen` is the token of a session, or null for a linearizable read. */
+  async #read(
+    host: SimulatedHost,
+    transaction: Transaction,
+    seen: number | null = null,
+  ): Promise<TransactionResult> {
+    const node = nodeOf(host);
+    if (node === null) throw new GaveUp();
+    const request = async (op: ClientOperation) =>
+      (await this.#ask(op, node)) ?? Promise.reject(new GaveUp());
+    const reaches = async (revision: number) => {
+      await this.#sleep(100);
+      return node.status().revision >= revision;
+    };
+    await awaitReadable({ id: node.id, status: () => node.status(), request, reaches }, seen);
+    const result = nodeOf(host) === node ? this.#readLocally(host, transaction) : null;
+    if (result === null) throw new GaveUp();
+    return result;
+  }
+
   #readLocally(host: SimulatedHost, transaction: Transaction): TransactionResult | null {
     const result = unlessDamaged(() => nodeOf(host)?.keys.query(transaction));
     return result?.type === 'txn' ? result : null;
   }
 
-  *#transact(transaction: Transaction): Script<TransactionResult | 'fail' | 'info'> {
-    const outcome = (yield* this.#ask(transaction))?.outcome;
+  async #transact(transaction: Transaction): Promise<TransactionResult | 'fail' | 'info'> {
+    const outcome = (await this.#ask(transaction))?.outcome;
     if (outcome?.type === 'txn_ok') return JSON.parse(outcome.result) as TransactionResult;
     return outcome?.type === 'error' && isDefinite(outcome.code) ? 'fail' : 'info';
   }
 
   /** Returns undefined without an answer. A paused node handles the request when it resumes. */
-  *#ask(op: KeyOperation, host = this.#pickHost()): Script<Answer | undefined> {
-    const node = nodeOf(host);
-    const answers: (Answer | undefined)[] = [];
-    yield (resume) => {
-      const end = (answer?: Answer) => answers.push(answer) === 1 && this.schedule.after(1, resume);
-      this.schedule.after(node === null ? 0 : TIMEOUT_MS, () => end());
-      node?.ask(op, 300, end);
-    };
-    return answers[0];
+  #ask(op: ClientOperation, node = nodeOf(this.#pickHost())): Promise<Answer | undefined> {
+    return new Promise((resolve) => {
+      this.#resumeAfter(node === null ? 1 : TIMEOUT_MS, () => resolve(undefined));
+      node?.ask(op, 300, (answer) => this.#resumeAfter(1, () => resolve(answer)));
+    });
   }
 
-  *#sleep(maxMs: number): Script {
-    yield (resume) => this.schedule.after(this.#random.between(1, maxMs), resume);
+  #sleep(maxMs: number): Promise<void> {
+    return new Promise((resolve) => this.#resumeAfter(this.#random.between(1, maxMs), resolve));
   }
 
-  #repeat(begin: () => Script): void {
-    const script = begin();
-    const advance = () => {
-      const next = script.next();
-      if (!next.done) next.value(advance);
-      else if (this.#isActive) this.#repeat(begin);
-    };
-    this.schedule.after(this.#random.between(1, 300), advance);
+  #resumeAfter(delayMs: number, resolve: () => void): void {
+    this.schedule.after(delayMs, () => {
+      this.#hasResumedClient = true;
+      resolve();
+    });
+  }
+
+  async #repeat(round: () => Promise<void>): Promise<void> {
+    do {
+      await this.#sleep(300);
+      await this.#attempt(round());
+    } while (this.#isActive);
+  }
+
+  #attempt(work: Promise<void>): Promise<void> {
+    return work.catch((error) => {
+      if (!(error instanceof GaveUp || error instanceof HttpError)) this.#errors.push(String(error));
+    });
   }
 
   get #isActive(): boolean {
