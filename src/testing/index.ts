@@ -2,7 +2,7 @@
  * Tools for testing your machines, actors and recorded histories.
  *
  * - `startTestNode` runs your actors on a virtual clock: docs/test-your-actors.md.
- * - `scenario` describes durable actors for `actorum check`, `sim` and `test`: docs/test-your-actors.md.
+ * - `scenario` describes durable actors for `actorum check` and `sim`: docs/test-your-actors.md.
  * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
  * - `checkLinearizability` and the other checkers judge recorded histories: docs/test-a-cluster.md.
  *

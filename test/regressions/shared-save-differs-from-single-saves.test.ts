@@ -1,12 +1,10 @@
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, enqueueActions, fromPromise, setup } from 'xstate';
-import { pendingBytesOf } from '../../machines/durable/changes.ts';
 import { MemoryOwner } from '../actors/memory-owner.ts';
 
 /**
  * Results that share a save run on one in-memory actor, so a later step could affect an earlier one. It stopped that
- * step's promises before they were stored, changed its result before a repetition, and inherited its counters. Also, a
- * deferred step counted as tiny, although the history and the streams carry its whole view.
+ * step's promises before they were stored, changed its result before a repetition, and inherited its counters.
  */
 
 // biome-ignore lint/suspicious/noExplicitAny: the machines of these tests have no types.
@@ -41,9 +39,10 @@ async function collect(
       },
     },
   } as never) as unknown as AnyStateMachine;
-  const owner = new MemoryOwner([machine]);
+  const traced: Args[] = [];
+  const owner = new MemoryOwner([machine], {}, { observer: () => (step) => traced.push(step) });
   await owner.create('t/a');
-  return { owner, notified, actor: owner.readActor('t/a') as Args };
+  return { owner, notified, traced, actor: owner.readActor('t/a') as Args };
 }
 
 it('starts a promise that the next result cancels', async () => {
@@ -80,9 +79,14 @@ it('does not repeat steps because of an earlier lookup or their total of microst
   expect(seen).toEqual(range(10));
 });
 
-it('limits the total size of the views that are committed together', async () => {
-  const { owner } = await collect(() => {}, { padding: 1_000_000, count: 20 });
-  const marks = owner.committed.map(({ isDeferred }) => (isDeferred ? 'd' : ' ')).join('');
-  expect(marks.trim()).toBe('ddddddd ddddddd ddd');
-  expect(Math.min(...owner.committed.map(pendingBytesOf))).toBeGreaterThan(1_000_000);
+it('commits the results as one step, and shows each of them to a trace', async () => {
+  const { owner, traced } = await collect(() => {});
+  expect(owner.committed).toHaveLength(2);
+  expect(traced.slice(1).map(({ event }) => event.data.item)).toEqual(range(10));
+});
+
+it('limits the size of the events in one entry of the history', async () => {
+  const { owner } = await collect(() => {}, { extra: 'x'.repeat(300_000) });
+  const counts = owner.committed.map(({ step }) => JSON.parse(step?.cause ?? '{}').earlierEvents?.length);
+  expect(counts).toEqual([undefined, 4, 4]);
 });

@@ -1,3 +1,4 @@
+import type { AnyEventObject } from 'xstate';
 import type { ActorChange, ActorRow, RowDelta } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { ChildRecord, Invocation } from '../model/record.ts';
@@ -62,6 +63,8 @@ export type StepReport = StepResult & {
   /** The difference between the actor's row before and after the step. */
   delta?: RowDelta | undefined;
   history?: ActorChange['step'];
+  /** For a shared save: one item for each earlier order that this step covers. It is null without `showsEvents`. */
+  readonly earlierEvents?: readonly (AnyEventObject | null)[];
   /** The step's trigger as JSON, for the history checker. Set only in simulations and tests. */
   recordedCause?: string;
   /** The logic name and retry options of each invocation that the node may not know yet, by invocation key. */
@@ -69,6 +72,11 @@ export type StepReport = StepResult & {
   /** Set if running invocations need this step's result. The executor keeps it until `follow` or `discard`. */
   isRetained?: true;
 };
+
+/** Returns the number of consecutive orders that a report answers. */
+export function countOrders({ earlierEvents }: StepReport): number {
+  return 1 + (earlierEvents?.length ?? 0);
+}
 
 /** The arguments for starting one attempt of an invocation. The node sends them after committing the attempt. */
 export type AttemptOrder = {
@@ -107,7 +115,7 @@ export type Command =
 
 /** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */
 export type ActorReport =
-  /** The results of a `run` command, one list per turn. A list is shorter than its turn if later steps did not run. */
+  /** The results of a `run` command, one list per turn. Orders at the end of a turn may not have run. */
   | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }

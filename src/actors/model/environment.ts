@@ -7,7 +7,7 @@ import type { Work } from './xstate-internals.ts';
 
 /**
  * Abstracts time, randomness and external effects for durable actors. Production uses `REAL_ENVIRONMENT`.
- * `actorum sim`, `test` and `check` use the simulated environment in `src/testing/scenario/environment.ts`.
+ * `actorum sim` and `check` use the simulated environment in `src/testing/scenario/environment.ts`.
  */
 export type Environment = {
   /** Whether to execute user-defined actions. */
@@ -19,7 +19,7 @@ export type Environment = {
   readonly enforcesExplicitCreation: boolean;
   /** Whether to enforce `meta.retention`. If false, finished actors are never deleted. */
   readonly enforcesRetention: boolean;
-  /** Whether each committed write records what triggered it, for use by the history checker. See `step-log.ts`. */
+  /** Whether each committed write records what triggered it, for use by the history checker. See `recorded-cause.ts`. */
   readonly recordsCauses: boolean;
   /** A global cap on the `retries` option in `meta.sources`. */
   readonly maxRetries: number;

@@ -1,6 +1,6 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import type { JobCause, StepReport } from '../executor/protocol.ts';
+import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { parseDetails } from '../model/record.ts';
 import type { Edit, Fault } from '../step/step.ts';
 import type { Request } from './idempotency.ts';
@@ -206,8 +206,9 @@ export class JobQueue {
   noteTurn(actor: LoadedActor, steps: readonly StepReport[]): void {
     const { timers, wake } = this.#host;
     const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
-    actor.stepMs = Math.min(actor.latestStepMs, ms / steps.length);
-    actor.latestStepMs = ms / steps.length;
+    const jobs = steps.reduce((sum, step) => sum + countOrders(step), 0);
+    actor.stepMs = Math.min(actor.latestStepMs, ms / jobs);
+    actor.latestStepMs = ms / jobs;
     actor.isSlow = ms >= SLOW_MS;
     if (!actor.isSlow) return;
     this.#isSlowWaiting = this.#hasCompany || this.#ready.length > 0;

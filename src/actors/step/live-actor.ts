@@ -22,11 +22,11 @@ export type Address = readonly [name: string, child?: string];
 /** The two time budgets of a step. Only the time charged to `user` counts against the step timeout. */
 export type Account = 'user' | 'runtime';
 
-/** Consecutive steps that share an in-memory actor and one save. */
+/** Consecutive events that share an in-memory actor and one save. */
 export type SaveGroup = {
-  /** The actor that earlier steps have left unsaved, or null for the first step. */
+  /** The actor that earlier events have left unsaved, or null for the first event. */
   readonly live: LiveActor | null;
-  /** Called after a step's event is delivered. Returns true if the next step will continue on `live` and save it. */
+  /** Called after an event is delivered. Returns true if the next one will continue on `live` and save it. */
   defer(live: LiveActor): boolean;
 };
 

@@ -27,7 +27,6 @@ type Loaded = Parameters<ProcessListener['onLoad']>[0];
 
 /**
  * Runs the user's machines on the node's own thread. Timeouts then cannot interrupt code that runs after an `await`.
- * @param ownsProcess false if the node is embedded in an application, whose uncaught errors it must not intercept
  */
 export function runInProcess(
   types: ActorTypes,
@@ -36,11 +35,10 @@ export function runInProcess(
     executorTimeoutMs,
     onError,
   }: Pick<Options, 'onError' | 'stepTimeoutMs' | 'executorTimeoutMs'>,
-  ownsProcess = false,
 ): UserCode {
   let runner: Runner | undefined;
   const warn = (actor: string | null, text: string) => runner?.reportStray(actor, text);
-  const sandbox = types.names.length === 0 ? null : openSandbox({ stepTimeoutMs, ownsProcess, warn });
+  const sandbox = types.names.length === 0 ? null : openSandbox({ stepTimeoutMs, ownsProcess: false, warn });
   const ports = { timers: new NamedTimers(), defer: afterThisTurn };
   const host = {
     ...ports,

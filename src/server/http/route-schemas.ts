@@ -222,7 +222,13 @@ export const OPERATIONS: Operations = {
       answer: pageOf(
         fields(
           { ...VIEW, emitted: EMITTED },
-          { time: NUMBER, cause: TEXT, event: named('Event'), from: TEXT },
+          {
+            time: NUMBER,
+            cause: TEXT,
+            event: named('Event'),
+            earlierEvents: listOf(named('Event')),
+            from: TEXT,
+          },
         ),
         INDEX,
         { truncated: FLAG },

@@ -1,12 +1,11 @@
 import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
 import { parseView } from '../../actors/model/record.ts';
-import { decodeStepLogEntry, type StepLogPage } from '../../actors/step/step-log.ts';
 import { MAX_VIEW_LENGTH } from '../../protocol/idempotency.ts';
 import { counted } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { type Operation, operations } from '../histories/operations.ts';
 import type { Headline, Verdict } from '../workloads/workload.ts';
-import { Finding, Replay, type Version } from './replay.ts';
+import { Finding, Replay, type StepLogEntry } from './replay.ts';
 import type { Scenario } from './scenario.ts';
 
 /** The value of a `send` in the history. All attempts to send an event have the same name. */
@@ -23,36 +22,40 @@ export type Watched = {
   readonly snapshots: readonly Json[];
 };
 
+/** The value of `commits`: all writes of actors that the simulator has observed, in order. */
+export type StepLog = {
+  readonly entries: readonly StepLogEntry[];
+  /** The wall-clock time at the end of the run. */
+  readonly nowMs: number;
+};
+
 /**
- * Checks a history of actors. The cluster's step log names an order of all steps. The history is linearizable (Herlihy and
+ * Checks a history of actors. The step log names an order of all steps. The history is linearizable (Herlihy and
  * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
  * clients got, and if the order agrees with real time. This takes linear time.
  */
 export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): Verdict {
   const all = operations(history, false);
-  const reads = all.filter(({ f, outcome }) => f === 'step_log' && outcome === 'ok');
-  const pages = reads.map(({ completion }) => completion?.value as StepLogPage);
-  // The key of a read is the last index that it asked for.
-  const last = pages.find(({ through }, position) => through < Number(reads[position]?.key));
+  const log = all.find(({ f }) => f === 'commits')?.completion?.value as StepLog | undefined;
   const nothing = { anomalies: [], contradictions: [], figures: [], details: {} };
-  if (last === undefined) {
+  if (log === undefined) {
     return {
       ...nothing,
       valid: 'unknown',
       headlines: [
-        { kind: 'fair', mark: 'UNKNOWN', text: 'no node has listed the applied events at the end' },
+        { kind: 'fair', mark: 'UNKNOWN', text: 'the run has ended before its commits were recorded' },
       ],
     };
   }
   const replay = new Replay(scenario);
   try {
-    for (const { entries } of pages) for (const entry of entries) replay.apply(decodeStepLogEntry(entry));
+    for (const entry of log.entries) replay.apply(entry);
     const asked = all.filter((one) => (one.f === 'send' || one.f === 'read') && !isPlainRefusal(one));
     checkOrder(replay, asked);
     checkPlainRefusals(all);
     for (const operation of asked) checkAnswer(replay, operation);
-    for (const operation of all) if (operation.f === 'watch') checkWatch(replay, operation, last.through);
-    replay.end(Math.min(...pages.map(({ nowMs }) => nowMs)));
+    for (const operation of all) if (operation.f === 'watch') checkWatch(replay, operation);
+    replay.end(log.nowMs);
   } catch (error) {
     if (!(error instanceof Finding)) throw error;
     const { type, actor, message } = error;
@@ -189,11 +192,10 @@ function checkAnswer(replay: Replay, operation: Operation): void {
   );
 }
 
-/** A subscriber sees every state, once and in order. @param known the last index of the step log */
-function checkWatch(replay: Replay, { key, completion }: Operation, known: number): void {
+/** A subscriber sees every state, once and in order. */
+function checkWatch(replay: Replay, { key, completion }: Operation): void {
   const actor = String(key);
-  const { after, through, snapshots } = (completion as HistoryEvent).value as Watched;
-  const got = snapshots.filter((one) => (one as Pick<Version, 'index'>).index <= known);
+  const { after, through, snapshots: got } = (completion as HistoryEvent).value as Watched;
   const wanted = replay
     .versionsOf(actor)
     .filter(({ index }) => index > after && index <= through)

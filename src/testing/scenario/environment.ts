@@ -21,7 +21,7 @@ const MIDDLE_MS = 500;
 /** The longest time that a simulated invocation takes. */
 const MAX_INVOCATION_MS = 600;
 
-/** The environment in which `actorum sim`, `test` and `check` run machines. It never starts the user's invocations. */
+/** The environment in which `actorum sim` and `check` run machines. It never starts the user's invocations. */
 export function createSimulatedEnvironment({
   build = 0,
   runsActions = false,

@@ -9,7 +9,7 @@ import { Scenario, type ScenarioOptions } from './scenario.ts';
 
 let isVirtual = false;
 
-/** Loads a module for `actorum sim`, `test` or `check`. @throws UsageError when it cannot be loaded */
+/** Loads a module for `actorum sim` or `check`. @throws UsageError when it cannot be loaded */
 export function loadUnderTest(file: string): Promise<Exports> {
   if (!isVirtual) {
     followVirtualGlobals(crypto);

@@ -1,4 +1,4 @@
-import type { ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
+import type { ActorChange, ActorRow, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { excerpt } from '../../../machines/json.ts';
 import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../machines/operations.ts';
 import { knowsEvent, listStates } from '../../actors/model/actor-types.ts';
@@ -11,7 +11,7 @@ import {
   splitName,
 } from '../../actors/model/record.ts';
 import { REJECTED, RESOLVED } from '../../actors/model/xstate-internals.ts';
-import { hashRow, type RecordedCause, type StepLogEntry } from '../../actors/step/step-log.ts';
+import { hashRow, type RecordedCause } from '../../actors/step/recorded-cause.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { isUsageError } from '../../util/usage.ts';
@@ -41,6 +41,12 @@ export class Finding extends Error {
     this.actor = actor;
   }
 }
+
+/** A committed write. `change.cause` is the JSON of a `RecordedCause`. */
+export type StepLogEntry = {
+  readonly index: number;
+  readonly change: ActorChange & { readonly cause: string };
+};
 
 /** An actor after a step. */
 export type Version = {
@@ -281,7 +287,12 @@ export class Replay {
   }
 
   /** A timer, an invocation or a message must be open when it causes a step. */
-  #checkCause(actor: string, index: number, { type, key }: RecordedCause, before: ActorRow | null): void {
+  #checkCause(
+    actor: string,
+    index: number,
+    { type, key, earlierKeys = [] }: RecordedCause,
+    before: ActorRow | null,
+  ): void {
     const late = (anomaly: string, what: string) =>
       new Finding(anomaly, actor, `${actor} took ${what} at index ${index}`);
     if (type === 'timer') {
@@ -289,9 +300,11 @@ export class Replay {
         throw late('late-timer', 'a timer that was not its next one');
       this.counts.timers += 1;
     } else if (type === 'invocation' && key !== null) {
-      if (!listInvocations(before).some((child) => child.key === key))
-        throw late('late-result', `the end of ${key}, for which it no longer waited,`);
-      this.counts.promises += 1;
+      const open = new Set(listInvocations(before).map((child) => child.key));
+      for (const one of [...earlierKeys, String(key)]) {
+        if (!open.delete(one)) throw late('late-result', `the end of ${one}, for which it no longer waited,`);
+        this.counts.promises += 1;
+      }
     } else if (type === 'message') {
       const message = this.#outbox.get(String(key));
       if (message === undefined) throw late('delivered-twice', 'an event that was not in the outbox');

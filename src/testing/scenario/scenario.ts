@@ -81,7 +81,7 @@ export type Copy = {
   readonly events: readonly { readonly to: string; readonly event: AnyEventObject }[];
 };
 
-/** The checked options of a scenario. `actorum sim`, `test` and `check` share it. */
+/** The checked options of a scenario. `actorum sim` and `check` share it. */
 export class Scenario {
   /** The machines in the simulated environment: as they are, and after the last possible deploy. */
   readonly types: ActorTypes;

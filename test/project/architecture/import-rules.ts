@@ -61,8 +61,8 @@ const NODE_ONLY = [
 
 /** The files of src/cli/ that test or show something. All others belong to commands for production. */
 const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker-pool)[.-]';
-/** These load a tool only when the command line asks for it: a command, or `--test-actors`. */
-const LOADERS = '^src/cli/(main|node)\\.ts$';
+/** This file loads a tool only when the command line names it. */
+const LOADERS = '^src/cli/main\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
 const CLIENT = [

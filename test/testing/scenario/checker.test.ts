@@ -1,24 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import order from '../../../examples/order/order.ts';
 import seats from '../../../examples/seats/seats.ts';
-import { encodeChange } from '../../../machines/durable/encoding.ts';
-import {
-  decodeStepLogEntry,
-  hashRow,
-  type RecordedCause,
-  type StepLogEntry,
-  type StepLogPage,
-} from '../../../src/actors/step/step-log.ts';
+import { hashRow, type RecordedCause } from '../../../src/actors/step/recorded-cause.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/history.ts';
-import { checkActors, type Sent, type Watched } from '../../../src/testing/scenario/checker.ts';
+import { checkActors, type Sent, type StepLog, type Watched } from '../../../src/testing/scenario/checker.ts';
+import type { StepLogEntry } from '../../../src/testing/scenario/replay.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
 /** Each test spoils one thing in the history of a correct run. */
 const { scenario, history } = simulateActors(order, 1, CALM);
-const pageIn = ({ f, type, value }: HistoryEvent) =>
-  f === 'step_log' && type === 'ok' ? (value as StepLogPage) : null;
-const stepLogIn = (events: readonly HistoryEvent[]) =>
-  events.flatMap((event) => pageIn(event)?.entries ?? []).map(decodeStepLogEntry);
+const logIn = ({ f, type, value }: HistoryEvent) =>
+  f === 'commits' && type === 'ok' ? (value as StepLog) : null;
+const stepLogIn = (events: readonly HistoryEvent[]) => events.flatMap((event) => logIn(event)?.entries ?? []);
 const stepLog = stepLogIn(history);
 const causeOf = ({ change: { cause } }: StepLogEntry) => JSON.parse(cause) as RecordedCause;
 const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer') as StepLogEntry;
@@ -27,14 +20,15 @@ const sent = stepLog.find(({ change: { row, request } }) => row && request) as S
 const request = { idempotencyKey: { clientId: 'k', number: 0, ackedBelow: 0 }, hash: 0 };
 const { row: _, emitted: __, ...unchanged } = sent.change;
 const refusalUnderPlainKey = { ...sent, change: { ...unchanged, request } };
+const twice = { ...causeOf(result), earlierKeys: [causeOf(result).key] };
+const doubled = { ...result, change: { ...result.change, cause: JSON.stringify(twice) } };
 
 function withStepLog(entries: readonly StepLogEntry[], events = history): readonly HistoryEvent[] {
-  const texts = entries.map(({ index, change }) => JSON.stringify([index, encodeChange(change)]));
   return events.map((event) => {
-    const page = pageIn(event);
-    return page === null
+    const log = logIn(event);
+    return log === null
       ? event
-      : { ...event, value: { ...page, entries: texts.splice(0), nowMs: page.nowMs + 60_000 } };
+      : { ...event, value: { ...log, entries: entries as never, nowMs: log.nowMs + 60_000 } };
   });
 }
 
@@ -61,7 +55,7 @@ function again(entry: StepLogEntry, all = stepLog, events = history) {
 const endingBefore = (entry: StepLogEntry) =>
   withStepLog(
     stepLog.filter(({ index, change }) => change.name === entry.change.name && index < entry.index),
-    history.filter(({ f }) => f === 'step_log'),
+    history.filter(({ f }) => f === 'commits'),
   );
 const isSnapshot = (value: unknown) => typeof value === 'object' && value !== null;
 /** The history of clients whose events may all have been applied. */
@@ -80,7 +74,7 @@ it('has no verdict without the step log', () => {
   expect(
     checkActors(
       scenario,
-      history.filter(({ f }) => f !== 'step_log'),
+      history.filter(({ f }) => f !== 'commits'),
     ).valid,
   ).toBe('unknown');
 });
@@ -97,6 +91,11 @@ it.each([
     ),
   ],
   ['a result after its state was left', 'LATE RESULT', again(result)],
+  [
+    'a result that one step takes twice',
+    'LATE RESULT',
+    withStepLog(stepLog.with(stepLog.indexOf(result), doubled)),
+  ],
   ['a timer that never fires', 'LOST TIMER', unanswered(endingBefore(timer))],
   ['a promise that never ends', 'LOST PROMISE', unanswered(endingBefore(result))],
   [

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
-import { testCommand } from '../../../src/cli/test.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
@@ -74,13 +73,6 @@ it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a com
   expect(actorum(...command.split(' ')).stdout).toContain(story);
 });
 
-it('test checks orders on real processes', () => {
-  const options =
-    `--node-count ${SOAK ? 3 : 1} --time-limit 2 --rate 40 --settle-time 8 --no-report --json`.split(' ');
-  const { stdout } = actorum('test', '--actors', ORDER, ...options);
-  expect(JSON.parse(stdout)).toMatchObject({ valid: true, workload: 'actors' });
-});
-
 it('a trace has the chart of the machine, and the steps of its actors', async () => {
   const options = '--seed 1 --node-count 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
   await runCommand(simCommand, ['--actors', ORDER, ...options], cwd);
@@ -90,11 +82,10 @@ it('a trace has the chart of the machine, and the steps of its actors', async ()
 });
 
 it.each([
-  [['sim', '--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
-  [['sim', '--actors', ORDER, '--workload', 'lin-kv'], '--actors does not work with --workload'],
-  [['test', '--actors', ORDER, '--bin', 'x'], '--actors does not work with --bin'],
-])('wrong usage exits with 2 (%#)', async ([name, ...args], text) => {
-  expect(await runCommand(name === 'sim' ? simCommand : testCommand, args, cwd)).toMatchObject({
+  [['--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
+  [['--actors', ORDER, '--workload', 'lin-kv'], '--actors does not work with --workload'],
+])('wrong usage exits with 2 (%#)', async (args, text) => {
+  expect(await runCommand(simCommand, args, cwd)).toMatchObject({
     status: 2,
     stderr: expect.stringContaining(text),
   });

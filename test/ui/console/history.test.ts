@@ -74,13 +74,13 @@ it('makes tests that replay a history without its invocations, and fail where th
   expect(() => run(whole, {})).toThrow('there is no machine "parcel"');
 });
 
-it('begins the test of a truncated history after its deferred steps', () => {
+it('replays every result of a shared save', () => {
   const on = { 'xstate.done.actor.*': { actions: assign({ n: ({ context }) => context.n + 1 }) } };
   const parcel = createMachine({ id: 'parcel', context: { n: 0 }, on } as never);
   const result = { time: 0, cause: 'invocation', event: { type: 'xstate.done.actor.a' }, value: {} };
   const steps = [
-    { ...result, context: { n: 0 }, deferred: true },
-    { ...result, context: { n: 2 } },
+    { ...result, context: { n: 0 }, earlierEvents: [result.event] },
+    { ...result, context: { n: 2 }, earlierEvents: [result.event] },
     { ...result, context: { n: 3 } },
   ] as never;
   const source = testOf({ type: 'parcel', id: 'a', files: [], steps, isTruncated: true });

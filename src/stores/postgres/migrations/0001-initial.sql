@@ -800,7 +800,8 @@ create view history as
   select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
     substr(name, strpos(name, '/') + 1) as id,
     s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
-    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context
+    snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
+    coalesce(step -> 'earlierEvents', '[]') as earlier_events
   from steps s join actor_rows a using (name), as_jsonb(case when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end) snapshot, as_jsonb(s.cause) step
   where s.index >= a.born and s.number >= a.first_step;
