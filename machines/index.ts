@@ -150,7 +150,7 @@ export const catalogue = [
     purpose: 'Deletes its keys when a client stops renewing it, and never earlier.',
     sources: [
       'Gray and Cheriton 1989, Leases: a right that ends after a time, without synchronized clocks',
-      'Burrows 2006, The Chubby lock service, section 2.9: a new leader extends all leases',
+      'Burrows 2006, The Chubby lock service, section 2.9: the timer of leases stops while there is no leader',
     ],
   },
   {

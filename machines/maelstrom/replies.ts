@@ -115,6 +115,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'delete_ok':
     case 'txn_ok':
     case 'lease_ok':
+    case 'renew_leases_ok':
     case 'read_lease_ok':
     case 'compact_ok':
     case 'expire_keys_ok':

@@ -73,6 +73,7 @@ const STEP: v.GenericSchema = v.variant('type', [
 
 /** Whether this is an operation on keys or leases that goes through the log. */
 export function isKeyOperation(op: Fields): boolean {
+  if (!isCount(op.nowMs ?? 0) || !isCount(op.deletionLimit ?? 0)) return false;
   switch (op.type) {
     case 'write':
       return isStorable(op.key) && isWritable(op);
@@ -92,13 +93,14 @@ export function isKeyOperation(op: Fields): boolean {
       return op.revision === 'all' || Number.isSafeInteger(op.revision);
     case 'lease':
       return isLeaseId(op.id) && isLeaseAction(op);
+    case 'renew_leases':
+      return Array.isArray(op.ids) && op.ids.every(isLeaseId);
     default:
       return false;
   }
 }
 
-function isLeaseAction({ action, ttlMs, renewed, term }: Fields): boolean {
+function isLeaseAction({ action, ttlMs }: Fields): boolean {
   if (action === 'grant') return isCount(ttlMs);
-  if (action === 'expire') return isCount(renewed) && isCount(term);
-  return action === 'renew' || action === 'revoke';
+  return action === 'expire' || action === 'revoke';
 }

@@ -49,6 +49,9 @@ export function isOutboxMessage(value: unknown): boolean {
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
   ['lease/', v.tuple([count, count])],
+  ['lease-clock', v.tuple([count, count])],
+  ['lease-count', v.tuple([count, count])],
+  ['deleted-bytes', v.tuple([count, count])],
   ['changes/', v.tuple([count, v.array(count), v.pipe(v.array(v.string()), v.nonEmpty())])],
   ['revisions', v.tuple([count, count, v.number(), count])],
   ['once/', v.tuple([count, count, results, count])],

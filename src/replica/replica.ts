@@ -52,6 +52,10 @@ export type ReplicaOptions = {
   readonly historyBytes?: number;
   /** Whether the disk has room for a checkpoint of the present state. Default: always. */
   readonly hasRoomForCheckpoint?: () => boolean;
+  /** Returns the total of `DeletedBytes` that all members' disks have room for. Default, or undefined: no limit. */
+  readonly findDeletionLimit?: () => number | undefined;
+  /** How much work on the replicated state a turn may do, as `Sliced` counts it. Tests choose small slices. */
+  readonly sliceCost?: number | undefined;
   /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
   readonly requests?: Partial<RequestsSettings>;
   /** Seeds the election timeouts. Nodes may share a seed, because each one mixes in its own name. */

@@ -10,6 +10,7 @@ import { ProgressRelay } from '../../src/stores/progress-relay.ts';
 import type { NodeStatus, ServedNode } from '../../src/stores/raft/served-node.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import type { PeerState } from '../../src/transport/peer-transport.ts';
+import { runToEnd } from '../../src/util/sliced.ts';
 import { codeOf } from './in-process.ts';
 
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */
@@ -116,17 +117,18 @@ export class MemoryNode implements ServedNode {
     switch (op.type) {
       case 'read':
       case 'ryw_read': {
-        const found = this.keys.perform({ type: 'read', key: op.key }, this.index, 1);
+        const found = this.keys.read({ type: 'read', key: op.key }, this.index);
         return answer({ ...found, type: `${op.type}_ok`, index: this.index });
       }
       case 'read_lease':
-        return answer(this.keys.perform(op, this.index, 1));
+        return answer(this.keys.read(op, this.index));
       case 'write':
       case 'delete':
       case 'txn':
       case 'lease':
+      case 'renew_leases':
       case 'compact': {
-        const outcome = this.keys.perform(op, this.index + 1, 1);
+        const outcome = runToEnd(this.keys.apply(op, this.index + 1));
         if (outcome.type !== 'error') this.index += 1;
         return answer(outcome);
       }

@@ -5,6 +5,7 @@ import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
@@ -24,6 +25,7 @@ type AppliedStateHost = {
 /** How much of a snapshot a leader has sent to one follower. */
 export type SentSnapshot = { readonly items: number; readonly totalItems: number; readonly bytes: number };
 
+type AppliedEntries = { readonly entries: Entry[]; readonly results: Result[] };
 type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
 /** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
@@ -57,6 +59,7 @@ export class AppliedState {
   >();
   /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
+  #applied: AppliedEntries = { entries: [], results: [] };
 
   constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
     this.state = state;
@@ -70,14 +73,25 @@ export class AppliedState {
     return this.#readers.size;
   }
 
-  /**
-   * Applies committed entries.
-   * @returns the results of the operations, excluding duplicates of operations that were applied earlier
-   */
-  apply(firstIndex: number, entries: readonly Entry[]): readonly Result[] {
-    // Skip entries that are already part of a snapshot that was installed while they were waiting for the disk.
-    if (firstIndex + entries.length - 1 <= this.#restoredIndex) return [];
-    return unlessDamaged(() => this.state.apply(firstIndex, entries)) ?? [];
+  /** Applies committed entries. `takeApplied` returns their results. */
+  *apply(firstIndex: number, entries: readonly Entry[]): Sliced {
+    // Skip entries that are already part of a snapshot that was installed while they were waiting.
+    if (firstIndex + entries.length - 1 <= this.#restoredIndex) return;
+    let index = firstIndex;
+    for (const entry of entries) {
+      yield 1;
+      const result = yield* this.state.applyEntry(index, entry);
+      this.#applied.entries.push(entry);
+      if (result !== null) this.#applied.results.push(result);
+      index += 1;
+    }
+  }
+
+  /** Returns the entries that were applied since the last call, and the results of their requests. */
+  takeApplied(): AppliedEntries {
+    const applied = this.#applied;
+    this.#applied = { entries: [], results: [] };
+    return applied;
   }
 
   /** Writes a checkpoint in the background. Only the items changed since the previous checkpoint are written. */
@@ -95,6 +109,7 @@ export class AppliedState {
       // snapshot.
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
+      this.state.keys.deleted.settle();
       this.#host.onCheckpoint(checkpoint.index);
       if (isLate) this.#host.endTurn();
     });

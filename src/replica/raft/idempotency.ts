@@ -18,6 +18,7 @@ import {
   trimOutcome,
 } from '../../protocol/idempotency.ts';
 import { hash } from '../../util/hash.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { isDeletedSince } from './actor-tables.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
@@ -91,16 +92,18 @@ export class IdempotencyRecords {
    * that the caller chose, so the key can be reused; `Origins` still blocks forwarded duplicates.
    * @param request the request as JSON, without its idempotency key. Reusing a key for a different request is an error.
    */
-  apply(
+  *apply(
     key: IdempotencyKey,
     request: string,
     index: number,
-    apply: () => Outcome,
-  ): { readonly index: number; readonly outcome: Outcome } {
+    work: Sliced<Outcome>,
+  ): Sliced<{ readonly index: number; readonly outcome: Outcome }> {
     const requestHash = hash(0, request);
     const stored = this.find(key);
     if (stored === null) {
-      const outcome = apply();
+      const outcome = yield* work;
+      // The client retries this refusal under the same key.
+      if (outcome.type === 'error' && outcome.reason === 'diskFull') return { index, outcome };
       const result = { index, outcome, hash: requestHash };
       if (!isPlainKey(key)) this.record(key, result);
       else if (outcome.type !== 'error') this.record(key, result, { retentionMs: RETENTION_MS.plain });

@@ -1,7 +1,8 @@
 import { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
+import { listSteps } from '../../../machines/keys/transactions.ts';
 import type { ClientAnswer, ClientRequest } from '../../../machines/maelstrom/events.ts';
-import { isLeaders } from '../../../machines/operations.ts';
+import { isLeaders, type Stamps } from '../../../machines/operations.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
   Entry,
@@ -24,6 +25,7 @@ import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { AppliedState, type SentSnapshot } from './applied-state.ts';
+import { ApplyQueue } from './apply-queue.ts';
 import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
@@ -38,6 +40,8 @@ const MAX_SESSIONS = 100_000;
 const MAX_READERS = 10_000;
 /** How long to wait before the next attempt at a checkpoint for which the disk has no room. */
 const CHECKPOINT_RETRY_MS = 50;
+/** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
+const COST_PER_ENTRY = 3;
 
 /**
  * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
@@ -61,11 +65,17 @@ export class RaftReplica {
   readonly #streams: Streams;
   readonly #core: RaftCore;
   readonly #state: AppliedState;
+  readonly #queue: ApplyQueue;
+  readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasRoomForCheckpoint: () => boolean;
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
   #stopped = false;
+  /** What the entries since the latest checkpoint have cost beyond the one unit each that Raft counts. */
+  #extraCost = 0;
+  /** The index at which that cost has last called for a checkpoint. */
+  #costlyIndex = 0;
   #onDrained: (() => void) | null = null;
   /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
   #turnMs: number | null = null;
@@ -105,6 +115,15 @@ export class RaftReplica {
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#core.fail(failure),
     });
+    this.#findDeletionLimit = options.findDeletionLimit;
+    this.#queue = new ApplyQueue(
+      {
+        timers: ports.timers,
+        onProgress: (cost) => this.#reportApplied(cost),
+        endTurn: () => this.endTurn(),
+      },
+      options.sliceCost,
+    );
     this.readGate = new ReadGate(this.state, () => this.raft.snapshot.context);
     this.readers = new Readers(
       {
@@ -158,6 +177,13 @@ export class RaftReplica {
     if (this.#stopped) return false;
     const { peers, membership } = this.raft.snapshot.context;
     return peers.length === 0 && membership.voters.length > 0;
+  }
+
+  /** True while a restart would repeat much work, such as a large deletion. A checkpoint is then on its way. */
+  get hasUnsavedWork(): boolean {
+    return (
+      !this.#stopped && (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) < this.#costlyIndex
+    );
   }
 
   /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
@@ -239,7 +265,8 @@ export class RaftReplica {
     this.#settleReads();
     while (this.#core.endTurn()) this.#settleReads();
     this.#turnMs = null;
-    if (this.#core.isClear && !this.#stopped) this.#finishDraining();
+    this.#queue.endTurn();
+    if (this.#core.isClear && this.#queue.isIdle) this.#finishDraining();
   }
 
   /** Calls back when the node has answered every request that it can answer without further messages. */
@@ -285,6 +312,7 @@ export class RaftReplica {
    */
   #fail(failure: DiskFailure): void {
     this.#stopped = true;
+    this.#queue.stop();
     this.#state.endAllChunks();
     this.#redirects = [];
     this.requests.fail(failure.text);
@@ -301,7 +329,14 @@ export class RaftReplica {
       const { term, actors, entries, reads } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
       if (actors !== undefined && entries.length + reads.length === 0) return;
-      return this.#core.tell({ type: 'requests.proposed', from: message.from, term, entries, reads });
+      const stamped = unlessDamaged(() => entries.map((entry) => this.#stamp(entry))) ?? [];
+      return this.#core.tell({
+        type: 'requests.proposed',
+        from: message.from,
+        term,
+        entries: stamped,
+        reads,
+      });
     }
     if (message.type === 'forward.refusal') {
       return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
@@ -315,6 +350,22 @@ export class RaftReplica {
     const wasClosed = this.readGate.obstacle !== null;
     this.readGate.followLeader(message);
     if (wasClosed) this.readers.advance(this.state.revision);
+  }
+
+  /** Adds the leader's `Stamps` to an entry that it is about to append. */
+  #stamp(entry: Entry): Entry {
+    const { op } = entry;
+    if (op === null) return entry;
+    const { clock } = this.state.keys.leases;
+    const isTimed =
+      (op.type === 'lease' || op.type === 'renew_leases') && clock.term === this.raft.snapshot.context.term;
+    const deletionLimit = canDelete(op) ? this.#findDeletionLimit?.() : undefined;
+    if (!isTimed && deletionLimit === undefined) return entry;
+    const stamps: Stamps = {
+      ...(isTimed && { nowMs: clock.read() }),
+      ...(deletionLimit !== undefined && { deletionLimit }),
+    };
+    return { ...entry, op: { ...op, ...stamps } };
   }
 
   /**
@@ -341,6 +392,7 @@ export class RaftReplica {
   }
 
   #takeCheckpoint(checkpoint: Checkpoint): void {
+    this.#extraCost = 0;
     if (this.#hasRoomForCheckpoint()) return this.#state.checkpoint(checkpoint);
     // Without the delay, a leader would start the next checkpoint in the same turn.
     this.#ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
@@ -358,20 +410,18 @@ export class RaftReplica {
       case 'timer.clear':
         return this.#ports.timers.clear(effect.timer);
       case 'apply':
-        return this.#apply(effect);
+        return this.#queue.add(this.#state.apply(effect.firstIndex, effect.entries), effect.entries.length);
       case 'checkpoint':
-        return this.#takeCheckpoint(effect.checkpoint);
+        return this.#queue.addShort(() => this.#takeCheckpoint(effect.checkpoint));
       case 'snapshot.send':
         return this.#sendChunk(effect);
       case 'snapshot.end':
         return this.#state.endChunks(effect.to);
       case 'state.restore':
-        this.#state.restore(effect.checkpoint);
-        this.#followIncarnation();
-        return emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
+        return this.#queue.addShort(() => this.#restore(effect.checkpoint));
       case 'reads.confirmed': {
         const { context } = this.raft.snapshot;
-        return this.report(unlessDamaged(() => this.state.read(effect.index, effect.reads, context)) ?? []);
+        return this.#queue.addShort(() => this.report(this.state.read(effect.index, effect.reads, context)));
       }
       case 'request.answered':
         return this.report([effect]);
@@ -391,12 +441,25 @@ export class RaftReplica {
     }
   }
 
-  #apply({ firstIndex, entries }: Extract<RaftEffect, { type: 'apply' }>): void {
-    const before = this.state.appliedIndex;
-    this.report(this.#state.apply(firstIndex, entries));
+  #restore(checkpoint: Checkpoint): void {
+    this.#state.restore(checkpoint);
     this.#followIncarnation();
+    emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
+  }
+
+  /** Answers the entries that the queue has applied, and counts their cost towards the next checkpoint. */
+  #reportApplied(cost: number): void {
+    const { entries, results } = this.#state.takeApplied();
+    this.#extraCost += cost - entries.length;
+    if (entries.length === 0) return;
     const index = this.state.appliedIndex;
-    if (index > before) emit(this.#streams.applied, { index, entries });
+    this.report(results);
+    this.#followIncarnation();
+    emit(this.#streams.applied, { index, entries });
+    if (this.#extraCost < COST_PER_ENTRY * this.raft.snapshot.context.settings.checkpointEntries) return;
+    this.#extraCost = 0;
+    this.#costlyIndex = index;
+    this.#core.tell({ type: 'checkpoint.requested' });
   }
 
   #sendChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
@@ -439,4 +502,9 @@ export class RaftReplica {
     this.requests.checkTimes(this.#nowMs(), recoveryHint(this.raft.snapshot.context));
     this.endTurn();
   }
+}
+
+function canDelete(op: NonNullable<Entry['op']>): boolean {
+  if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
+  return op.type === 'delete' || (op.type === 'lease' && op.action !== 'grant');
 }

@@ -7,7 +7,8 @@ import {
   type SnapshotReader,
   type StateChange,
 } from '../../runtime/ports.ts';
-import { merged, sortedMap } from '../../util/sorted-map.ts';
+import type { Sliced } from '../../util/sliced.ts';
+import { merged, type SortedMap, sortedMap } from '../../util/sorted-map.ts';
 
 /** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
 const CACHE_CHARACTERS = 64 * 1024 * 1024;
@@ -18,9 +19,10 @@ const ENTRY_CHARACTERS = 350;
  * checkpoint at once would stall the node.
  */
 const MOVED_ITEMS = 4;
+/** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
+const MAX_MOVED_AT_ONCE = 20_000;
 
-/** A `StateChange` that later writes of the item update. */
-type Change = [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
+type Change = readonly [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
 
 /** How memory holds a written item. Reads return the same value either way. */
 type WriteOptions = {
@@ -49,13 +51,6 @@ class Layer {
     this.changes.delete(name);
     this.sorted.delete(name);
   }
-
-  *scan(prefix: string, from: string): Generator<readonly [string, Json | undefined]> {
-    for (const [name, change] of this.sorted.entries(from)) {
-      if (!name.startsWith(prefix)) return;
-      yield [name, readChangedValue(change)];
-    }
-  }
 }
 
 /**
@@ -70,6 +65,8 @@ export class StateItems {
   #checkpoint: SnapshotReader | null = null;
   /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
   #layers: [Layer, ...Layer[]] = [new Layer()];
+  /** While `isolate` pauses: the newest layer without the writes of the unfinished work. */
+  #visible: SortedMap<Change> | null = null;
   /** Changes that are already in the checkpoint but have not been moved to the cache yet, keyed by item name. */
   #settled = new Map<string, Change>();
   #unmoved = this.#settled.values();
@@ -85,6 +82,11 @@ export class StateItems {
 
   /** The value of an item; undefined if it does not exist. The caller must not modify it. */
   get<T = Json>(name: string): T | undefined {
+    return this.#visible === null ? this.getLatest<T>(name) : this.peek<T>(name);
+  }
+
+  /** Like `get`, but it also sees the writes that `isolate` hides. */
+  getLatest<T = Json>(name: string): T | undefined {
     const known = this.#findChange(name) ?? this.#cache.get(name);
     if (known !== undefined) return readChangedValue(known) as T | undefined;
     const value = this.#readCheckpoint(name);
@@ -94,7 +96,10 @@ export class StateItems {
 
   /** Like `get`, for an item that is seldom read twice. It leaves the cache as it is. */
   peek<T = Json>(name: string): T | undefined {
-    const known = this.#findChange(name) ?? this.#cache.peek(name);
+    const known =
+      this.#visible === null
+        ? (this.#findChange(name) ?? this.#cache.peek(name))
+        : findChange(this.#listVisible(), name);
     return (known === undefined ? this.#readCheckpoint(name) : readChangedValue(known)) as T | undefined;
   }
 
@@ -117,7 +122,9 @@ export class StateItems {
    */
   *scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
     try {
-      yield* scanMerged(this.#layers, this.#checkpoint, prefix, after) as Iterable<readonly [string, T]>;
+      yield* scanMerged(this.#listVisible(), this.#checkpoint, prefix, after) as Iterable<
+        readonly [string, T]
+      >;
     } catch (error) {
       throw this.reportDamage(error);
     }
@@ -133,17 +140,30 @@ export class StateItems {
    * @param checkpoint a newly opened reader for the latest checkpoint; closing the view closes this reader
    */
   freeze(checkpoint: SnapshotReader | null): FrozenItems {
-    const copy = new Layer();
-    for (const { changes } of this.#layers)
-      for (const [name, change] of changes) if (!copy.changes.has(name)) copy.add([...change]);
+    const layers = this.#listVisible().map((changes) => changes.clone());
     return {
       get: <T>(name: string) => {
-        const change = copy.changes.get(name);
+        const change = findChange(layers, name);
         return (change === undefined ? checkpoint?.get(name) : readChangedValue(change)) as T | undefined;
       },
-      scan: (prefix, after = null) => scanMerged([copy], checkpoint, prefix, after),
+      scan: (prefix, after = null) => scanMerged(layers, checkpoint, prefix, after),
       close: () => checkpoint?.close(),
     };
+  }
+
+  /** Runs work whose writes all become visible at its end. No checkpoint may begin before that. */
+  *isolate(work: Sliced): Sliced {
+    const visible = this.#layers[0].sorted.clone();
+    try {
+      for (const cost of work) {
+        this.#visible = visible;
+        yield cost;
+        this.#visible = null;
+      }
+    } catch (error) {
+      this.#visible = visible;
+      throw error;
+    }
   }
 
   /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
@@ -157,7 +177,8 @@ export class StateItems {
   /** Switches to a new checkpoint, which contains all changes that `takeChanges` has returned. */
   settle(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
-      this.#move(Number.POSITIVE_INFINITY);
+      if (this.#settled.size > MAX_MOVED_AT_ONCE) this.#cache.clear();
+      else this.#move(MAX_MOVED_AT_ONCE);
       [this.#settled, this.#unmoved] = [changes, changes.values()];
     }
     this.#checkpoint?.close();
@@ -176,6 +197,12 @@ export class StateItems {
   reportDamage(error: unknown): unknown {
     if (isDamage(error)) this.onDamage({ kind: 'damaged', text: error.message });
     return error;
+  }
+
+  #listVisible(): SortedMap<Change>[] {
+    const layers = this.#layers.map(({ sorted }) => sorted);
+    if (this.#visible !== null) layers[0] = this.#visible;
+    return layers;
   }
 
   #findChange(name: string): Change | undefined {
@@ -203,10 +230,9 @@ export class StateItems {
     else if (change[2] && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
-    } else {
-      change[1] = value;
-      change[3] = isText;
-    }
+    } else layer.add([name, value, change[2], isText]);
+    // This write does not belong to the paused work.
+    this.#visible?.set(name, [name, value, isNew, isText]);
     if (isNew && options?.isCached) this.#cache.set(name, [name, value, isNew, isText]);
     // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
     else if (isNew) this.#cache.delete(name);
@@ -238,7 +264,7 @@ export type FrozenItems = {
 const SLICE = { items: 500, bytes: 256 * 1024 } as const;
 
 /** Scans like `FrozenItems.scan`, but keeps no cursor open. So the live state may change between any two items. */
-export function* scanInSlices(items: FrozenItems, prefix: string): Iterable<StateItem> {
+export function* scanInSlices(items: Pick<FrozenItems, 'scan'>, prefix: string): Iterable<StateItem> {
   for (let after: string | null = null, isLast = false; !isLast; ) {
     const slice: StateItem[] = [];
     let bytes = 0;
@@ -279,16 +305,33 @@ export function take<T>(values: Iterable<T>, limit: number): T[] {
   return taken;
 }
 
+function* scanChanges(
+  changes: SortedMap<Change>,
+  prefix: string,
+  from: string,
+): Generator<readonly [string, Json | undefined]> {
+  for (const [name, change] of changes.entries(from)) {
+    if (!name.startsWith(prefix)) return;
+    yield [name, readChangedValue(change)];
+  }
+}
+
+function findChange(layers: readonly SortedMap<Change>[], name: string): Change | undefined {
+  return layers.find((changes) => changes.has(name))?.get(name);
+}
+
 function* scanMerged(
-  layers: readonly Layer[],
+  layers: readonly SortedMap<Change>[],
   checkpoint: SnapshotReader | null,
   prefix: string,
   after: string | null,
 ): Generator<StateItem> {
   const from = after === null ? prefix : `${prefix}${after}\0`;
-  const sources = [...layers, ...(checkpoint === null ? [] : [checkpoint])];
-  for (const item of merged(sources.map((source) => source.scan(prefix, from))))
-    if (item[1] !== undefined) yield item as StateItem;
+  const sources = [
+    ...layers.map((changes) => scanChanges(changes, prefix, from)),
+    checkpoint?.scan(prefix, from) ?? [],
+  ];
+  for (const item of merged(sources)) if (item[1] !== undefined) yield item as StateItem;
 }
 
 /** Estimates the length of a value as JSON, without serializing it. */

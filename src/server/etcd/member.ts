@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { isReadOnly, type Transaction, type TransactionResult } from '../../../machines/keys/transactions.ts';
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
+import { yieldToEventLoop } from '../../host/clock.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, awaitReadTurn } from '../routes/raft-requests.ts';
@@ -8,6 +9,9 @@ import { etcdError, toRpcError } from './errors.ts';
 
 /** The most characters that a read returns. Clients of etcd list whole ranges without pages. */
 const MAX_READ_LENGTH = 128 * 1024 * 1024;
+
+/** The most renewals in one log entry, and the size of each. */
+const RENEWALS = { count: 500, bytes: 24 } as const;
 
 /** Returns the 64-bit id under which etcd's clients know the member or the cluster with this name. */
 export function idOf(name: string): bigint {
@@ -27,6 +31,8 @@ export class Member {
    */
   #answeredIndex = 0;
   #answeredRevision = 0;
+  /** The renewals that have arrived in this turn, from all streams. */
+  #renewals: { readonly ids: string[]; readonly ttlsMs: Promise<readonly number[]> } | null = null;
 
   constructor(node: ServedNode) {
     this.node = node;
@@ -60,6 +66,23 @@ export class Member {
     if (outcome.type !== 'error' && index !== null) return { outcome: outcome as Success<Op>, index };
     const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
     throw isRefused && this.node.status().leader === null ? etcdError('noLeader') : toRpcError(outcome);
+  }
+
+  /** Renews a lease, and returns its TTL, or 0 if it has ended. The renewals of a turn share a log entry. @throws RpcError */
+  renew(id: string): Promise<number> {
+    if (this.#renewals === null || this.#renewals.ids.length === RENEWALS.count) {
+      const ids: string[] = [];
+      this.#renewals = { ids, ttlsMs: this.#renewAfterTurn(ids) };
+    }
+    const position = this.#renewals.ids.push(id) - 1;
+    return this.#renewals.ttlsMs.then((ttlsMs) => ttlsMs[position] ?? 0);
+  }
+
+  async #renewAfterTurn(ids: readonly string[]): Promise<readonly number[]> {
+    await yieldToEventLoop();
+    this.#renewals = null;
+    const { outcome } = await this.request({ type: 'renew_leases', ids }, ids.length * RENEWALS.bytes);
+    return outcome.ttlsMs;
   }
 
   /** Runs a transaction. One that only reads enters no log. @throws RpcError */

@@ -147,10 +147,9 @@ async function keepAlive(
 ) {
   const open: Promise<void>[] = [];
   for await (const { ID } of requests) {
-    const renewal = unlessEnded(ID, (id) => member.request({ type: 'lease', action: 'renew', id }));
+    const renewal = ID === 0n ? 0 : member.renew(String(ID));
     const answered = Promise.all([renewal, open.at(-1)]).then(
-      ([renewed]) =>
-        responses.send({ header: member.header(), ID, TTL: toSeconds(renewed?.outcome.ttlMs ?? 0) }),
+      ([ttlMs]) => responses.send({ header: member.header(), ID, TTL: toSeconds(ttlMs) }),
       (error: RpcError) => responses.end(error),
     );
     if (open.push(answered) === MAX_RENEWALS) await open.shift();

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts';
 import type { LeaseOperation } from '../../../machines/operations.ts';
 import { malformed } from '../../actors/model/errors.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
@@ -70,10 +70,12 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     // It ignores idempotency keys: a stored answer would promise a TTL that has partly passed.
     async POST(request, reply) {
       const id = await admit(request);
-      const { outcome, index } = await node.request({ type: 'lease', action: 'renew', id }, ENVELOPE_BYTES);
-      if (outcome.type !== 'lease_ok') throw failure(outcome);
+      const { outcome, index } = await node.request({ type: 'renew_leases', ids: [id] }, ENVELOPE_BYTES);
+      if (outcome.type !== 'renew_leases_ok') throw failure(outcome);
+      const [ttlMs] = outcome.ttlsMs;
+      if (ttlMs === 0) throw failure(LEASE_NOT_FOUND);
       reply.header('actorum-index', index);
-      return { id, ttlMs: outcome.ttlMs, index };
+      return { id, ttlMs, index };
     },
   });
 }

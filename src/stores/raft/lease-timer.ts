@@ -1,29 +1,34 @@
-import type { LeaseOperation } from '../../../machines/operations.ts';
+import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
+import type { Answer } from '../../actors/actor-service.ts';
+import { MAX_LEAD_MS } from '../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import type { Ports } from '../../runtime/ports.ts';
 
 const TICK_MS = 100;
-/** A longer gap between two ticks counts only this much. The node was paused then, and could take no renewal. */
-const MAX_GAP_MS = 500;
+/** The leader logs the time of the lease clock when no other entry has carried it for so long. */
+const LOG_TIME_MS = MAX_LEAD_MS / 2;
 /** Limits the burst when many leases run out together, so that clients' requests still find room. */
-const EXPIRIES_PER_TICK = 500;
+export const MAX_OPEN_EXPIRIES = 500;
+/** A refused expiry is proposed again after this many ticks. */
+const RETRY_TICKS = 20;
 
-/** Runs the countdowns of all leases while this node leads. */
+type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (answer: Answer) => void) => void;
+
+/** While this node leads, runs the lease clock and proposes the expiry of due leases. */
 export class LeaseTimer {
   readonly #replica: RaftReplica;
   readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
-  readonly #propose: (op: LeaseOperation) => void;
-  /** The time for which this node has been counting, and the monotonic time at which that was last read. */
-  #countedMs = 0;
-  #readAtMs = 0;
+  readonly #propose: Propose;
+  /** The leases whose expiry is proposed, each with the tick from which it may be proposed again. */
+  readonly #expiring = new Map<string, number>();
+  /** The time of the lease clock at which this leader has started to count. */
+  #startMs = 0;
+  #isLoggingTime = false;
+  #ticks = 0;
   #isTicking = false;
 
-  constructor(
-    replica: RaftReplica,
-    ports: Pick<Ports, 'nowMs' | 'timers'>,
-    propose: (op: LeaseOperation) => void,
-  ) {
+  constructor(replica: RaftReplica, ports: Pick<Ports, 'nowMs' | 'timers'>, propose: Propose) {
     this.#replica = replica;
     this.#ports = ports;
     this.#propose = propose;
@@ -31,27 +36,51 @@ export class LeaseTimer {
 
   /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
   update(): void {
-    const { state, raft } = this.#replica;
-    const { leases } = state.keys;
-    const { leader, term, settings } = raft.snapshot.context;
-    const leads = leader === settings.id && state.appliedTerm === term && !state.isRestoring;
-    if (leases.ledTerm !== (leads ? term : null)) {
-      const role = leads ? { term, nowMs: () => this.#readClock(), propose: this.#propose } : null;
-      unlessDamaged(() => leases.changeLeader(role));
-    }
-    if (this.#isTicking || !leases.hasCountdowns) return;
-    this.#isTicking = true;
-    this.#ports.timers.set('leases', TICK_MS, () => {
-      this.#isTicking = false;
-      this.update();
-      leases.checkTimes(this.#readClock(), EXPIRIES_PER_TICK);
+    unlessDamaged(() => {
+      const { state, raft } = this.#replica;
+      const { leases } = state.keys;
+      const { leader, term, settings } = raft.snapshot.context;
+      if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
+        return leases.clock.stop();
+      if (leases.clock.term !== term) {
+        leases.clock.start(term, this.#ports.nowMs);
+        this.#startMs = leases.clock.appliedMs;
+      }
+      if (this.#isTicking || leases.count === 0) return;
+      this.#isTicking = true;
+      this.#ports.timers.set('leases', TICK_MS, () => unlessDamaged(() => this.#tick()));
     });
   }
 
-  #readClock(): number {
-    const nowMs = this.#ports.nowMs();
-    this.#countedMs += Math.min(nowMs - this.#readAtMs, MAX_GAP_MS);
-    this.#readAtMs = nowMs;
-    return this.#countedMs;
+  #tick(): void {
+    this.#ticks += 1;
+    this.#isTicking = false;
+    this.update();
+    if (!this.#isTicking) return;
+    this.#expireDue();
+    this.#logTime();
+  }
+
+  #expireDue(): void {
+    const expiring = this.#expiring;
+    for (const [id, retryTick] of expiring) if (retryTick <= this.#ticks) expiring.delete(id);
+    for (const id of this.#replica.state.keys.leases.findDue(MAX_OPEN_EXPIRIES)) {
+      if (expiring.has(id)) continue;
+      expiring.set(id, Number.POSITIVE_INFINITY);
+      this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) =>
+        expiring.set(id, outcome.type === 'error' ? this.#ticks + RETRY_TICKS : 0),
+      );
+    }
+  }
+
+  /** The intervals start short and then double, so that the clock also advances if leaders keep changing. */
+  #logTime(): void {
+    const { clock } = this.#replica.state.keys.leases;
+    const intervalMs = Math.min(LOG_TIME_MS, Math.max(1, clock.appliedMs - this.#startMs));
+    if (this.#isLoggingTime || clock.read() < clock.appliedMs + intervalMs) return;
+    this.#isLoggingTime = true;
+    this.#propose({ type: 'renew_leases', ids: [] }, () => {
+      this.#isLoggingTime = false;
+    });
   }
 }

@@ -177,7 +177,7 @@ export class ClusterNode implements NodeCore {
     this.failures = replica.failures.pipe(map(({ text }) => text));
     this.keys = replica.state.keys;
     this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
-    const leaseTimer = new LeaseTimer(replica, ports, (op) => this.ask(op, EXPIRY_BYTES, () => {}));
+    const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done));
     this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
       const [before, restore] = [this.#restore, replica.state.restoreStatus];

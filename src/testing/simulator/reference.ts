@@ -1,7 +1,7 @@
 import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { Transaction } from '../../../machines/keys/transactions.ts';
-import type { LeaseOperation } from '../../../machines/operations.ts';
+import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
@@ -119,8 +119,9 @@ class ReferenceState {
   /** The names (`idempotencyKey`) of the changes that were applied. */
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
-  /** The index of each lease's latest renewal, and the lease of each key that has one. */
-  readonly #renewals = new Map<string, number>();
+  /** The granted leases, the time of the lease clock, and the lease of each key that has one. */
+  readonly #granted = new Map<string, { readonly ttlMs: number; renewedMs: number }>();
+  #nowMs = 0;
   readonly #leases = new Map<string, string>();
   onChange: ((change: ReferenceChange) => void) | null = null;
   #index = 0;
@@ -138,12 +139,12 @@ class ReferenceState {
     });
   }
 
-  apply({ op, origin, number, term }: Entry): void {
+  apply({ op, origin, number }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'call') return void this.#calls.perform(op, this.#index);
     if (op.type === 'txn') return this.#transact(op);
-    if (op.type === 'lease') return this.#changeLease(op, term);
+    if (op.type === 'lease' || op.type === 'renew_leases') return this.#changeLeases(op);
     // The checkers of their workloads check all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
     const key = nameOfKey(op.key);
@@ -168,7 +169,7 @@ class ReferenceState {
       ({ range, operand }) => (this.values.get(nameOfKey(range.from))?.[0] ?? 0) === operand,
     );
     const steps = holds ? success : failure;
-    if (steps.some((step) => step.type === 'put' && step.lease !== null && !this.#renewals.has(step.lease)))
+    if (steps.some((step) => step.type === 'put' && step.lease !== null && !this.#granted.has(step.lease)))
       return;
     for (const step of steps) {
       if (step.type === 'delete')
@@ -179,12 +180,17 @@ class ReferenceState {
     }
   }
 
-  #changeLease(op: LeaseOperation, term: number): void {
-    const renewed = this.#renewals.get(op.id);
-    if (op.action === (renewed === undefined ? 'grant' : 'renew')) this.#renewals.set(op.id, this.#index);
-    const expires = op.action === 'expire' && op.renewed === renewed && op.term === term;
-    if (!expires && op.action !== 'revoke') return;
-    this.#renewals.delete(op.id);
+  #changeLeases(op: LeaseOperation | RenewLeasesOperation): void {
+    this.#nowMs = Math.max(this.#nowMs, op.nowMs ?? 0);
+    if (op.type === 'renew_leases') {
+      for (const [id, lease] of this.#granted) if (op.ids.includes(id)) lease.renewedMs = this.#nowMs;
+      return;
+    }
+    const lease = this.#granted.get(op.id);
+    if (op.action === 'grant') this.#granted.set(op.id, lease ?? { ttlMs: op.ttlMs, renewedMs: this.#nowMs });
+    if (op.action === 'grant' || lease === undefined) return;
+    if (op.action === 'expire' && this.#nowMs - lease.renewedMs <= lease.ttlMs) return;
+    this.#granted.delete(op.id);
     this.#deleteAll((name) => this.#leases.get(name) === op.id);
   }
 

@@ -7,6 +7,7 @@ import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../../src/runtime/ports.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 5, numRuns: 300 });
@@ -67,6 +68,11 @@ class CheckpointDisk implements Disk {
   }
 }
 
+function apply(state: AppliedState, firstIndex: number, entries: readonly Entry[]) {
+  runToEnd(state.apply(firstIndex, entries));
+  return state.takeApplied().results;
+}
+
 function stateOn(disk: Disk) {
   const told: (number | DiskFailure)[] = [];
   const registers = new ReplicatedState(undefined, membership);
@@ -113,7 +119,7 @@ describe('the applied state', () => {
         const first = stateOn(disk);
         let index = 0;
         for (const piece of before) {
-          first.state.apply(index + 1, piece);
+          apply(first.state, index + 1, piece);
           index += piece.length;
           first.state.checkpoint(at(index));
         }
@@ -123,7 +129,7 @@ describe('the applied state', () => {
         expect(second.registers.appliedIndex).toBe(index);
         // Entries in the checkpoint are not applied again. New entries are applied with the same outcome.
         const next = [...before.flat(), ...after];
-        expect(second.state.apply(index + 1, next)).toEqual(first.state.apply(index + 1, next));
+        expect(apply(second.state, index + 1, next)).toEqual(apply(first.state, index + 1, next));
         expect(disk.open).toBe(index === 0 ? 1 : 2);
         // Checkpoints of the same state are equal on all nodes.
         second.state.checkpoint(at(index + next.length));
@@ -144,12 +150,13 @@ describe('the applied state', () => {
       number,
       bytes: 60,
     });
-    state.apply(
+    apply(
+      state,
       1,
       Array.from({ length: 1000 }, (_, i) => write(i + 1, i)),
     );
     state.checkpoint(at(1000));
-    state.apply(1001, [write(1001, 7), write(1002, 7), write(1003, 8)]);
+    apply(state, 1001, [write(1001, 7), write(1002, 7), write(1003, 8)]);
     state.checkpoint(at(1003));
     // Two keys, and the requests of n1.
     expect(disk.given).toEqual([1001, 3]);
@@ -166,10 +173,10 @@ describe('the applied state', () => {
       number,
       bytes: 60,
     });
-    state.apply(1, [1, 2, 3].map(write));
+    apply(state, 1, [1, 2, 3].map(write));
     state.checkpoint(at(3));
     const [first] = state.chunk('n2', at(3), null, 100)?.items ?? [];
-    state.apply(4, [4, 5].map(write));
+    apply(state, 4, [4, 5].map(write));
     state.checkpoint(at(5));
     // n2 continues with its checkpoint. n3 cannot start with that one any more.
     expect(state.chunk('n3', at(3), null, 1000)).toBe(null);
@@ -188,7 +195,7 @@ describe('the applied state', () => {
   it('repeats a large item rarely, also when the leader returns to the first chunk', () => {
     const { state } = stateOn(new CheckpointDisk());
     const op = { type: 'write', key: 1, value: 'x'.repeat(20_000) } as const;
-    state.apply(1, [
+    apply(state, 1, [
       { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number: 1, bytes: 20_000 },
     ]);
     state.checkpoint(at(1));
@@ -211,22 +218,22 @@ describe('the applied state', () => {
       bytes: 60,
     });
     const other = stateOn(disk);
-    other.state.apply(1, [1, 2, 3, 4, 5].map(write));
+    apply(other.state, 1, [1, 2, 3, 4, 5].map(write));
     other.state.checkpoint(at(5));
     const { state, registers } = stateOn(disk);
     state.restore(at(3));
     expect(registers.appliedIndex).toBe(5);
     // The snapshot contains the entries up to 5, and not the later ones.
-    expect(state.apply(4, [4, 5].map(write))).toEqual([]);
+    expect(apply(state, 4, [4, 5].map(write))).toEqual([]);
     state.restore(at(5));
-    expect(state.apply(6, [write(6)])).toHaveLength(1);
+    expect(apply(state, 6, [write(6)])).toHaveLength(1);
     expect(disk.open).toBe(2);
   });
 
   it('reports damage and a failed disk, and no other errors', () => {
     const disk = new CheckpointDisk();
     const { state, told } = stateOn(disk);
-    state.apply(1, [{ term: 1, op: null, origin: null, number: 0, bytes: 64 }]);
+    apply(state, 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 64 }]);
     state.checkpoint(at(1));
     disk.isDamaged = true;
     expect(state.chunk('n2', at(1), null, 1000)).toBe(null);

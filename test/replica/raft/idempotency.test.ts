@@ -8,8 +8,10 @@ import {
   REQUESTS,
   SWEPT_CLIENTS,
 } from '../../../src/replica/raft/idempotency.ts';
+import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { OutboxTables } from '../../../src/replica/raft/outbox-tables.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
@@ -31,7 +33,8 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
     { index: ++index, outcome: long, hash: 0 },
     { retentionMs: 3 * 24 * 3_600_000 },
   );
-  records.apply(once('put'), '{}', ++index, () => ({ type: 'write_ok' }));
+  const write = new KeyStore(new StateItems(), 0).apply({ type: 'write', key: 'a', value: 1 }, 1);
+  runToEnd(records.apply(once('put'), '{}', ++index, write));
   const busy = (number: number) => ({ clientId: 'busy-', number, ackedBelow: 1 });
   records.record(busy(1), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
   expect([...items.scan(EXPIRY)].length).toBeLessThan(SWEPT_CLIENTS / 20);

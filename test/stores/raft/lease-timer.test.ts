@@ -1,49 +1,95 @@
-import { expect, it } from 'vitest';
-import type { LeaseOperation } from '../../../machines/operations.ts';
+import { expect, it, vi } from 'vitest';
+import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
+import type { Entry } from '../../../machines/raft/events.ts';
+import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import type { RaftReplica } from '../../../src/replica/raft/raft-replica.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
-import { LeaseTimer } from '../../../src/stores/raft/lease-timer.ts';
+import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../src/stores/raft/lease-timer.ts';
 
-/** A leader with a lease of five seconds, whose clock and timer the test moves. */
-function startLeader() {
+/** A leader with leases of five seconds, whose clock and timer the test moves. */
+function startLeader(count = 1) {
   const state = new ReplicatedState();
+  const { leases } = state.keys;
   const context = { leader: 'n1', term: 1, settings: { id: 'n1' } };
-  const proposed: LeaseOperation[] = [];
+  const uncommitted: (() => void)[] = [];
   const timers: (() => void)[] = [];
   let nowMs = 0;
-  const timer = new LeaseTimer(
+  const apply = (op: Entry['op']) => {
+    const number = state.appliedIndex + 1;
+    const origin = { node: 'n1', incarnation: 1, floor: number };
+    const results = state.apply(number, [{ term: context.term, op, origin, number, bytes: 0 }]);
+    timer.update();
+    return results;
+  };
+  const stamp = (op: LeaseOperation | RenewLeasesOperation) => ({ ...op, nowMs: leases.clock.read() });
+  const timer: LeaseTimer = new LeaseTimer(
     { state, raft: { snapshot: { context } } } as RaftReplica,
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
-    (op) => proposed.push(op),
+    (op, done) => {
+      const stamped = stamp(op);
+      uncommitted.push(() => apply(stamped).map(done));
+    },
   );
-  const apply = (op: LeaseOperation | null) => {
-    const number = state.appliedIndex + 1;
-    state.apply(number, [
-      { term: context.term, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number, bytes: 0 },
-    ]);
-    timer.update();
+  /** Lets time pass, and returns the number of leases. */
+  const pass = (ms: number, { stepMs = 100, commits = true } = {}) => {
+    for (const endMs = nowMs + ms; nowMs < endMs; ) {
+      nowMs += stepMs;
+      timers.pop()?.();
+      if (commits) for (const commit of uncommitted.splice(0)) commit();
+    }
+    return leases.count;
   };
-  const pass = (ms: number, stepMs = 100) => {
-    for (const endMs = nowMs + ms; nowMs < endMs; timers.pop()?.()) nowMs += stepMs;
-    return proposed.splice(0);
+  const elect = () => {
+    context.term += 1;
+    apply(null);
   };
-  apply({ type: 'lease', action: 'grant', id: '7', ttlMs: 5000 });
-  return { context, leases: state.keys.leases, timers, apply, pass };
+  const grant = (id: string, ttlMs: number) => apply(stamp({ type: 'lease', action: 'grant', id, ttlMs }));
+  for (let id = 1; id <= count; id += 1) grant(String(id), 5000);
+  return { state, timers, apply, grant, elect, pass };
 }
 
-it('a pause of the leader, or a jump of its clock, does not use up a lease', () => {
-  const { pass } = startLeader();
-  expect([...pass(60_000, 60_000), ...pass(4400)]).toEqual([]);
-  expect(pass(100)).toMatchObject([{ action: 'expire', id: '7' }]);
+it.each([
+  ['is paused', { stepMs: 60_000 }],
+  ['applies nothing', { commits: false }],
+])('a minute in which the leader %s costs a lease one second', (_, options) => {
+  const { pass, timers } = startLeader();
+  expect([pass(60_000, options), pass(4000), pass(200), pass(100), timers]).toEqual([1, 1, 0, 0, []]);
 });
 
-it("a new term gives a lease its whole TTL, and voids the old term's expiry", () => {
-  const { context, leases, timers, apply, pass } = startLeader();
-  const [late] = pass(5000) as [LeaseOperation];
-  context.term = 2;
-  apply(null);
-  apply(late);
-  expect([pass(4900), leases.list()]).toEqual([[], ['7']]);
-  apply(pass(100)[0] as LeaseOperation);
-  expect([pass(100), leases.list(), timers]).toEqual([[], [], []]);
+it('a lease ends, and not early, although the leader changes every 300 ms', () => {
+  const { elect, pass } = startLeader();
+  let lastedMs = 300;
+  for (; pass(300) === 1 && lastedMs < 60_000; lastedMs += 300) elect();
+  expect(lastedMs).toBeGreaterThan(5000);
+  expect(lastedMs).toBeLessThan(10_000);
+});
+
+it('a short lease ends before a longer one that was granted earlier', () => {
+  const { grant, pass } = startLeader();
+  pass(1000);
+  grant('2', 2000);
+  expect([pass(2000), pass(100)]).toEqual([2, 1]);
+});
+
+it('an election reads the same number of items with any number of leases', () => {
+  const [few, many] = [1, 300].map((count) => {
+    const { state, elect, pass } = startLeader(count);
+    const reads = vi.spyOn(state.items, 'get');
+    elect();
+    pass(1000);
+    return reads.mock.calls.length;
+  });
+  expect(many).toBe(few);
+});
+
+it('leases that run out together end in batches', () => {
+  const { pass } = startLeader(MAX_OPEN_EXPIRIES + 7);
+  expect([pass(5100), pass(100)]).toEqual([7, 0]);
+});
+
+it('a recovery, which may have lost renewals, starts each TTL again', () => {
+  const { apply, pass } = startLeader();
+  pass(4000);
+  for (const op of planRecovery([], 1000)) apply(op);
+  expect([pass(5000), pass(100)]).toEqual([1, 0]);
 });

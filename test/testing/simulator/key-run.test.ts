@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { KeyHistory } from '../../../src/replica/raft/keys/history.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
-import { Leases } from '../../../src/replica/raft/keys/leases.ts';
+import { LeaseClock } from '../../../src/replica/raft/keys/lease-clock.ts';
 import { KeyWatches, type WatchSink } from '../../../src/replica/raft/keys/watches.ts';
 import { MORE } from '../../support/more.ts';
 import { KeyRun } from './key-run.ts';
@@ -36,7 +36,7 @@ it('a seed determines its run, although the clients are async functions', async 
 
 const { scan, query } = KeyStore.prototype;
 const { open } = KeyWatches.prototype;
-const { checkTimes } = Leases.prototype;
+const { start } = LeaseClock.prototype;
 const { undo } = KeyHistory.prototype;
 
 function plantInWatches(skipped: number, wrap: (sink: WatchSink) => WatchSink['send']): void {
@@ -92,11 +92,11 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
       }),
   },
   {
-    bug: 'the leader expires leases one tick ahead',
+    bug: 'the lease clock runs too fast',
     problem: 'ended early',
     plant: () =>
-      vi.spyOn(Leases.prototype, 'checkTimes').mockImplementation(function (this: Leases, nowMs, limit) {
-        checkTimes.call(this, nowMs + 100, limit);
+      vi.spyOn(LeaseClock.prototype, 'start').mockImplementation(function (this: LeaseClock, term, nowMs) {
+        start.call(this, term, () => 1.3 * nowMs());
       }),
   },
 ];

@@ -52,7 +52,7 @@ export class KeyRun extends LogRun {
     super({ ...drawOptions(seed, 'lin-kv'), seconds: 4, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
       createCore: (id, ids, disk, ports, options, streams) =>
-        create(id, ids, disk, ports, { ...options, historyBytes }, streams),
+        create(id, ids, disk, ports, { ...options, historyBytes, sliceCost: 1 + (seed % 4) }, streams),
     });
   }
 
@@ -95,7 +95,7 @@ export class KeyRun extends LogRun {
   protected override *recover(): Phase {
     yield* super.recover();
     const haveEnded = () =>
-      this.cluster.hosts.some((host) => host.leads && nodeOf(host)?.keys.leases.list().length === 0);
+      this.cluster.hosts.some((host) => host.leads && nodeOf(host)?.keys.leases.count === 0);
     yield until(this.schedule.nowMs + 5000, haveEnded);
     invariant(haveEnded(), 'every abandoned lease ends', () => this.#leases);
   }
@@ -166,9 +166,11 @@ export class KeyRun extends LogRun {
     for (let round = 0; round < 3 && this.#isActive; round += 1) {
       const sentMs = this.schedule.nowMs;
       const answer = await this.#ask(
-        round === 0 ? { type: 'lease', action: 'grant', id, ttlMs } : { type: 'lease', action: 'renew', id },
+        round === 0 ? { type: 'lease', action: 'grant', id, ttlMs } : { type: 'renew_leases', ids: [id] },
       );
-      if (answer?.outcome.type !== 'lease_ok') return;
+      const outcome = answer?.outcome;
+      if (outcome?.type === 'renew_leases_ok' ? outcome.ttlsMs[0] === 0 : outcome?.type !== 'lease_ok')
+        return;
       lease.lastsUntilMs = sentMs + ttlMs;
       if (round === 0) void this.#attempt(this.#acquire(lease));
       if (lease.lock !== null && this.#random.chance(0.5)) break;

@@ -1,4 +1,5 @@
 import { type Bytes, isInRange, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
+import { runToEnd, type Sliced } from '../../../util/sliced.ts';
 import { sortedMap } from '../../../util/sorted-map.ts';
 import { decodeKey, type KeyItem, STRING_KEYS } from '../key-registers.ts';
 import { estimateSize, type StateItems } from '../state-items.ts';
@@ -9,6 +10,8 @@ export const HISTORY_BYTES = 32 * 1024 * 1024;
 const CHANGE_BYTES = 200;
 /** Changes are stored and trimmed in blocks of this size, because each item costs a disk write. */
 const BLOCK_BYTES = 64 * 1024;
+/** The cost of dropping a block, as `Sliced` counts it. */
+const DROP_COST = 10;
 
 /** Each block is two items. Only the first, with revisions and keys, is read at the start. */
 const CHANGES = 'changes/';
@@ -63,6 +66,8 @@ export class KeyHistory {
   #compacted: number;
   #lastBlock: number;
   #hasChanged = false;
+  /** The revision that readers see while `isolate` records a later one. */
+  #heldRevision: number | null = null;
 
   /** Loads the history that `items` contain. */
   constructor(items: StateItems, limitBytes: number) {
@@ -82,12 +87,12 @@ export class KeyHistory {
 
   /** The revision of the latest change. */
   get revision(): number {
-    return this.#revision;
+    return this.#heldRevision ?? this.#revision;
   }
 
   /** The history has all changes after this revision. */
   get floor(): number {
-    return this.#floor;
+    return Math.min(this.#floor, this.revision);
   }
 
   /** The revision of the latest `compact`; -1 before the first. */
@@ -97,11 +102,18 @@ export class KeyHistory {
 
   /** The oldest revision at which keys can be read. */
   get oldestReadable(): number {
-    return Math.max(this.#floor, this.#compacted);
+    return Math.max(this.floor, this.#compacted);
   }
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Runs work that records the changes of one revision. Readers see none of them before it has ended. */
+  *isolate(work: Sliced): Sliced {
+    this.#heldRevision = this.#revision;
+    yield* work;
+    this.#heldRevision = null;
   }
 
   /** Adds a change, and trims the oldest ones if the history is full. */
@@ -120,7 +132,8 @@ export class KeyHistory {
   }
 
   /** Drops the changes before `revision`. As in etcd, reads and watches can still begin at that revision. */
-  compact(revision: number): void {
+  *compact(revision: number): Sliced {
+    yield* this.#dropThrough(revision - 1);
     this.#compacted = revision;
     this.#raiseFloor(revision - 1);
   }
@@ -135,11 +148,15 @@ export class KeyHistory {
    * Drops all replaced values. A watch can still begin at the current revision, so the keys of that revision stay. If
    * they are too many, `unusedRevision` becomes the current one instead.
    */
-  release(unusedRevision: number): void {
+  *release(unusedRevision: number): Sliced {
     const revision = this.#revision;
+    yield* this.#dropThrough(revision - 1);
     const latest = this.#blocks.flatMap(({ links }) => links.filter((link) => link.revision === revision));
     const bytes = latest.reduce((sum, { key }) => sum + CHANGE_BYTES + key.length, 0);
-    if (bytes > BLOCK_BYTES) return this.clear(unusedRevision, revision);
+    if (bytes > BLOCK_BYTES) {
+      yield* this.#dropThrough(revision);
+      return this.clear(unusedRevision, revision);
+    }
     if (latest.length === 0) return;
     const floor = Math.max(this.#floor, revision - 1);
     this.clear(revision);
@@ -154,6 +171,7 @@ export class KeyHistory {
     for (const { links } of this.#blocks.slice(first)) {
       for (const link of links.slice(links.findLastIndex(({ revision }) => revision <= after) + 1)) {
         const { revision, key, later } = link;
+        if (revision > this.revision) return;
         if (!isInRange(range, key)) continue;
         const previous = this.#readReplaced(link);
         const current =
@@ -231,7 +249,7 @@ export class KeyHistory {
   }
 
   #readBlock(block: Block): ReplacedItem {
-    return block.unflushed ?? (this.#items.get(nameOf(REPLACED, block)) as ReplacedItem);
+    return block.unflushed ?? (this.#items.getLatest(nameOf(REPLACED, block)) as ReplacedItem);
   }
 
   #readReplaced({ block, position }: Link): KeyItem | null {
@@ -241,7 +259,14 @@ export class KeyHistory {
   #raiseFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
     this.#hasChanged = true;
-    while (this.#blocks[0] !== undefined && lastRevision(this.#blocks[0]) <= floor) this.#dropOldest();
+    runToEnd(this.#dropThrough(floor));
+  }
+
+  *#dropThrough(revision: number): Sliced {
+    while (this.#blocks[0] !== undefined && lastRevision(this.#blocks[0]) <= revision) {
+      this.#dropOldest();
+      yield DROP_COST;
+    }
   }
 
   #dropOldest(): void {

@@ -10,12 +10,30 @@ import {
   type KeyRange,
   type KeyValue,
 } from '../../../../machines/keys/values.ts';
-import type { CompactOperation, KeyOperation, Outcome } from '../../../../machines/operations.ts';
+import type {
+  CompactOperation,
+  KeyOperation,
+  LeaseOperation,
+  Outcome,
+  ReadLeaseOperation,
+  ReadOperation,
+  Stamps,
+} from '../../../../machines/operations.ts';
 import { bytesToText } from '../../../protocol/key-bytes.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
+import { runToEnd, type Sliced } from '../../../util/sliced.ts';
 import { merged } from '../../../util/sorted-map.ts';
-import { decodeKey, encodeKey, type KeyItem, KeyRegisters, leaseOf, STRING_KEYS } from '../key-registers.ts';
-import type { StateItems } from '../state-items.ts';
+import {
+  decodeKey,
+  encodeKey,
+  type KeyItem,
+  KeyRegisters,
+  leaseOf,
+  nameOfKey,
+  STRING_KEYS,
+} from '../key-registers.ts';
+import { estimateSize, type StateItems } from '../state-items.ts';
+import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { Leases, moveKey } from './leases.ts';
 import { findPage, Pager } from './paging.ts';
@@ -23,14 +41,22 @@ import {
   checkRevision,
   type KeyReader,
   MAX_RESULT_LENGTH,
+  type Plan,
   planTransaction,
   type Refusal,
 } from './transaction.ts';
 import { KeyWatches } from './watches.ts';
 
+/** Replacing a value of this size costs as much as writing one more small key. */
+const BYTES_PER_COST = 8 * 1024;
+
+type Read = ReadOperation | ReadLeaseOperation;
+type Change = Exclude<KeyOperation, Read> & Stamps;
+
 /** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
 export class KeyStore implements KeyReader {
   readonly leases: Leases;
+  readonly deleted: DeletedBytes;
   readonly watches = new KeyWatches(() => this.#history);
   readonly #pager = new Pager(this);
   readonly #items: StateItems;
@@ -39,6 +65,8 @@ export class KeyStore implements KeyReader {
   #history: KeyHistory;
   /** The revision of the operation in progress. */
   #index = 0;
+  /** The size of the value that the latest write has replaced. */
+  #replacedBytes = 0;
 
   /** @param historyBytes the size of the history; 0 for none */
   constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>) {
@@ -50,7 +78,8 @@ export class KeyStore implements KeyReader {
       (name, before, after) => this.#store(name, before, after),
       steps,
     );
-    this.leases = new Leases(items, (key) => this.#write(key, null), steps);
+    this.leases = new Leases(items, steps);
+    this.deleted = new DeletedBytes(items);
   }
 
   get history(): KeyHistory {
@@ -62,11 +91,18 @@ export class KeyStore implements KeyReader {
     return Math.max(1, this.#history.revision);
   }
 
-  /** Applies an entry with this revision and term, or serves a read at that revision. */
-  perform(op: KeyOperation, index: number, term: number): Outcome {
+  /** Serves a read at this revision, which is the latest. */
+  read(op: Read, index: number): Outcome {
     if (op.type === 'read') return this.#registers.perform(op, index);
+    return this.leases.has(op.id)
+      ? { type: 'read_lease_ok', ...this.leases.measure(op.id) }
+      : LEASE_NOT_FOUND;
+  }
+
+  /** Applies an entry with this revision. While it pauses, readers see the keys as they were before it. */
+  *apply(op: Change, index: number): Sliced<Outcome> {
     this.#index = index;
-    const outcome = this.#dispatch(op, term);
+    const outcome = yield* this.#dispatch(op);
     this.watches.publish();
     return outcome;
   }
@@ -94,57 +130,90 @@ export class KeyStore implements KeyReader {
 
   /** Follows a snapshot that has replaced the items. It contains the history, so watches go on. */
   reload(): void {
-    this.leases.changeLeader(null);
+    this.leases.reload();
+    this.deleted.reload();
     this.#history = new KeyHistory(this.#items, this.#historyBytes);
     this.watches.resynchronize();
   }
 
   /** Follows a restore or a recovery, which changes keys without a record. No read or watch can reach across it. */
   restartHistory(revision: number): void {
-    this.leases.changeLeader(null);
+    this.leases.reload();
     this.#history.clear(revision, revision - 1);
     this.watches.resynchronize();
   }
 
-  #dispatch(op: KeyOperation, term: number): Outcome {
+  *#dispatch(op: Change): Sliced<Outcome> {
     switch (op.type) {
       case 'txn':
-        return this.#transact(op);
+        return yield* this.#transact(op);
       case 'compact':
-        return this.#compact(op);
+        return yield* this.#compact(op);
       case 'lease':
-        return this.leases.apply(op, this.#index, term) ?? this.#describeLease(op.id);
-      case 'read_lease':
-        if (!this.leases.has(op.id)) return LEASE_NOT_FOUND;
-        return { type: 'read_lease_ok', ...this.leases.measure(op.id) };
+        return yield* this.#changeLease(op);
+      case 'renew_leases':
+        yield op.ids.length;
+        return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op) };
+      case 'delete':
+        return (
+          this.deleted.check([[nameOfKey(op.key), null]], op) ?? this.#registers.perform(op, this.#index)
+        );
       default:
         if (op.type === 'write' && op.lease != null && !this.leases.has(op.lease)) return LEASE_NOT_FOUND;
         return this.#registers.perform(op, this.#index);
     }
   }
 
-  #describeLease(id: string): Outcome {
+  *#changeLease(op: LeaseOperation): Sliced<Outcome> {
+    const { id } = op;
+    const decision = this.leases.apply(op);
+    if (decision?.type === 'refuse') return decision.outcome;
+    if (decision?.type === 'remove') {
+      const deletions: [Bytes, null][] = [];
+      for (const key of this.leases.scanKeys(id)) {
+        deletions.push([key, null]);
+        yield 1;
+      }
+      const refusal = yield* this.#writeAtomically(deletions, op);
+      if (refusal !== null) return refusal;
+      this.leases.remove(id);
+      this.deleted.add(id);
+    }
     return { type: 'lease_ok', id, ttlMs: this.leases.measure(id).ttlMs, revision: this.revision };
   }
 
-  #transact(transaction: Transaction): Outcome {
+  *#transact(transaction: Transaction & Stamps): Sliced<Outcome> {
     const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH);
     if (plan.type === 'error') return plan;
-    for (const [key, state] of plan.writes) {
+    const refusal = yield* this.#writeAtomically(plan.writes, transaction);
+    return refusal ?? { type: 'txn_ok', result: JSON.stringify(plan.result) };
+  }
+
+  /** The writes are visible once this returns, so the entry must not pause again. */
+  *#writeAtomically(writes: Plan['writes'], stamps: Stamps): Sliced<Refusal | null> {
+    const refusal = this.deleted.check(writes, stamps);
+    if (refusal !== null) return refusal;
+    if (writes.length <= 1) runToEnd(this.#writeAll(writes));
+    else yield* this.#history.isolate(this.#items.isolate(this.#writeAll(writes)));
+    return null;
+  }
+
+  *#writeAll(writes: Plan['writes']): Sliced {
+    for (const [key, state] of writes) {
       this.#write(key, state);
       const isAsPlanned = sameJson(this.#items.get(STRING_KEYS + key) ?? null, state && encodeKey(state));
       invariant(isAsPlanned, 'a register stores what the transaction planned', () => key);
+      yield 1 + this.#replacedBytes / BYTES_PER_COST;
     }
-    return { type: 'txn_ok', result: JSON.stringify(plan.result) };
   }
 
-  #compact({ revision }: CompactOperation): Outcome {
+  *#compact({ revision }: CompactOperation): Sliced<Outcome> {
     const history = this.#history;
-    if (revision === 'all') history.release(this.#index);
+    if (revision === 'all') yield* history.release(this.#index);
     else {
       const refusal = checkRevision(revision, history.compacted + 1, this.revision);
       if (refusal !== null) return refusal;
-      history.compact(revision);
+      yield* history.compact(revision);
     }
     return { type: 'compact_ok' };
   }
@@ -166,6 +235,8 @@ export class KeyStore implements KeyReader {
     if (lease !== null && lease !== leaseOf(before))
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
     moveKey(this.#items, key, leaseOf(before), lease);
+    this.#replacedBytes = estimateSize(before?.[1]);
+    if (after === undefined) this.deleted.add(key);
     this.#history.record(this.#index, key, before ?? null);
   }
 

@@ -1,30 +1,29 @@
 import type { Subject } from 'rxjs';
-import type { SnapshotFrom } from 'xstate';
 import { type LeaseEffect, type LeaseEvent, leaseMachine } from '../../../../machines/keys/lease.machine.ts';
 import type { Bytes } from '../../../../machines/keys/values.ts';
-import type { LeaseOperation, Outcome } from '../../../../machines/operations.ts';
+import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
 import { type ActorStep, emit } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { StateItems } from '../state-items.ts';
+import type { Sliced } from '../../../util/sliced.ts';
+import { type StateItems, scanInSlices } from '../state-items.ts';
+import { LeaseClock, readLeaseTime } from './lease-clock.ts';
 
 /** `lease/ID` is a lease, and `leased/ID/KEY` exists for each of its keys. */
 export const LEASES = 'lease/';
-export const LEASED = 'leased/';
-export type LeaseItem = readonly [renewed: number, ttlMs: number];
+const LEASED = 'leased/';
+/** `lease-due/TIME/ID` orders the leases by their due times. */
+const DUE = 'lease-due/';
+const COUNT = 'lease-count';
+/** The items that are derived from leases and keys, and so are in no backup. */
+export const LEASE_INDEXES = [LEASED, DUE, COUNT];
+export type LeaseItem = readonly [dueMs: number, ttlMs: number];
+type CountItem = readonly [0, count: number];
 
-type Snapshot = SnapshotFrom<typeof leaseMachine>;
+const TIME_DIGITS = 16;
 
 const stepper = createStepper(leaseMachine);
 const absent = stepper.start(undefined).snapshot;
-const untimed = stepper.machine.resolveState({ value: { granted: 'untimed' }, context: absent.context });
-
-/** What the leases need from a node while it leads. */
-export type LeaseLeader = {
-  readonly term: number;
-  /** A clock that never runs faster than real time. */
-  nowMs(): number;
-  propose(op: LeaseOperation): void;
-};
+const granted = stepper.machine.resolveState({ value: 'granted', context: absent.context });
 
 /** Records that a key has moved from one lease to another. Null stands for no lease. */
 export function moveKey(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
@@ -33,28 +32,27 @@ export function moveKey(items: StateItems, key: Bytes, from: string | null, to: 
   if (to !== null) items.set(`${LEASED}${to}/${key}`, [0, null]);
 }
 
-/** Runs the `lease` chart of each lease. On a follower, a lease is only its stored item between two events. */
-export class Leases {
-  readonly #items: StateItems;
-  readonly #deleteKey: (key: Bytes) => void;
-  readonly #steps: Subject<ActorStep> | undefined;
-  /** The leases whose countdown runs: all on the leader, and none on a follower. */
-  readonly #timed = new Map<string, Snapshot>();
-  #leader: LeaseLeader | null = null;
+/** Stores a lease from a backup, with a whole TTL. */
+export function loadLease(items: StateItems, id: string, ttlMs: number): void {
+  storeLease(items, id, [readLeaseTime(items) + ttlMs, ttlMs]);
+}
 
-  constructor(items: StateItems, deleteKey: (key: Bytes) => void, steps?: Subject<ActorStep>) {
+/** Runs the `lease` chart of each lease. Between two events, a lease is only its stored item, also on the leader. */
+export class Leases {
+  readonly clock: LeaseClock;
+  readonly #items: StateItems;
+  readonly #steps: Subject<ActorStep> | undefined;
+  /** All leases follow this position in the index of due times. It saves scans over the places of removed ones. */
+  #firstDue = '';
+
+  constructor(items: StateItems, steps?: Subject<ActorStep>) {
+    this.clock = new LeaseClock(items);
     this.#items = items;
-    this.#deleteKey = deleteKey;
     this.#steps = steps;
   }
 
-  /** The term in which this node counts the time of leases; null if it does not. */
-  get ledTerm(): number | null {
-    return this.#leader?.term ?? null;
-  }
-
-  get hasCountdowns(): boolean {
-    return this.#timed.size > 0;
+  get count(): number {
+    return countLeases(this.#items);
   }
 
   has(id: string): boolean {
@@ -62,52 +60,77 @@ export class Leases {
   }
 
   list(): string[] {
-    return this.#listNames(LEASES);
+    return [...this.#scanNames(LEASES)];
   }
 
   listKeys(id: string): Bytes[] {
-    return this.#listNames(`${LEASED}${id}/`);
+    return [...this.scanKeys(id)];
   }
 
-  /** Returns a lease's TTL, and its remaining time according to the leader. Both are 0 if it does not exist. */
+  /** Yields the keys of a lease in order. The caller may pause between them. */
+  scanKeys(id: string): Iterable<Bytes> {
+    return this.#scanNames(`${LEASED}${id}/`);
+  }
+
+  /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
   measure(id: string): { readonly ttlMs: number; readonly remainingMs: number } {
-    const snapshot = this.#load(id);
-    const { ttlMs, dueMs } = snapshot.context;
-    if (this.#leader === null) return { ttlMs, remainingMs: ttlMs };
-    const leftMs = snapshot.matches({ granted: 'counting' }) ? dueMs - this.#leader.nowMs() : 0;
-    return { ttlMs, remainingMs: Math.max(0, Math.floor(leftMs)) };
+    const [dueMs, ttlMs] = this.#items.get<LeaseItem>(LEASES + id) ?? [0, 0];
+    return { ttlMs, remainingMs: Math.max(0, dueMs - this.clock.read()) };
   }
 
-  /** Applies the entry with this index and term. Returns the error if the lease refuses it. */
-  apply(op: LeaseOperation, index: number, term: number): Outcome | null {
-    const effects = this.#send(op.id, toEvent(op, index, term));
-    return effects.find((effect) => effect.type === 'refuse')?.outcome ?? null;
+  /** Returns the ids of at most `limit` leases whose time has run out, the earliest first. */
+  findDue(limit: number): string[] {
+    const now = formatTime(this.clock.read());
+    const ids: string[] = [];
+    if (this.#firstDue >= now) return ids;
+    for (const [name] of this.#items.scan(DUE, this.#firstDue)) {
+      const position = name.slice(DUE.length);
+      // A scan begins after its position, so this one is just before the lease.
+      if (ids.length === 0) this.#firstDue = position.slice(0, -1);
+      if (position >= now || ids.length === limit) break;
+      ids.push(position.slice(TIME_DIGITS + 1));
+    }
+    return ids;
   }
 
-  /** Ends all countdowns. With a leader, each lease then gets a whole TTL, because no client could renew it meanwhile. */
-  changeLeader(leader: LeaseLeader | null): void {
-    for (const id of this.#timed.keys()) this.#send(id, { type: 'leadership.lost' });
-    this.#leader = leader;
-    if (leader !== null) for (const id of this.list()) this.#startCountdown(id);
+  /** Applies an entry, and returns the lease's decision. After `remove`, the caller deletes the keys and the lease. */
+  apply(op: LeaseOperation): LeaseEffect | undefined {
+    const nowMs = this.clock.advance(op.nowMs);
+    if (op.action === 'grant') return this.#send(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs });
+    return this.#send(op.id, op.action === 'expire' ? { type: 'expire', nowMs } : { type: 'revoke' });
   }
 
-  /** Proposes the expiry of at most `limit` leases whose time has run out at `nowMs`. */
-  checkTimes(nowMs: number, limit: number): void {
-    let left = limit;
-    for (const [id, { context }] of this.#timed) {
-      if (context.dueMs > nowMs) continue;
-      this.#send(id, { type: 'time.passed', nowMs });
-      left -= 1;
-      if (left === 0) return;
+  /** Applies an entry of renewals. Returns the TTL of each lease, or 0 if it has ended. */
+  renew(op: RenewLeasesOperation): number[] {
+    const event = { type: 'renew', nowMs: this.clock.advance(op.nowMs) } as const;
+    return op.ids.map((id) => {
+      const effect = this.#send(id, event);
+      return effect?.type === 'store' ? effect.ttlMs : 0;
+    });
+  }
+
+  /** Gives each lease a whole TTL, because a recovery may have lost its latest renewal. */
+  *renewAll(): Sliced {
+    for (const id of this.#scanNames(LEASES)) {
+      this.#send(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
+      yield 1;
     }
   }
 
-  #startCountdown(id: string): void {
-    if (this.#leader !== null) this.#send(id, { type: 'countdown.started', nowMs: this.#leader.nowMs() });
+  remove(id: string): void {
+    storeLease(this.#items, id, undefined);
   }
 
-  #send(id: string, event: LeaseEvent): readonly LeaseEffect[] {
-    const { snapshot, effects } = stepper.step(this.#load(id), event);
+  /** Follows a snapshot or a restore, which has replaced the leases. */
+  reload(): void {
+    this.clock.stop();
+    this.#firstDue = '';
+  }
+
+  #send(id: string, event: LeaseEvent): LeaseEffect | undefined {
+    const item = this.#items.get<LeaseItem>(LEASES + id);
+    const before = item === undefined ? absent : stepper.at(granted, { ttlMs: item[1], dueMs: item[0] });
+    const { snapshot, effects } = stepper.step(before, event);
     if (this.#steps?.observed)
       emit(this.#steps, {
         actor: `lease ${id}`,
@@ -117,53 +140,34 @@ export class Leases {
         snapshot,
         effects,
       });
-    const { value } = snapshot;
-    if (value === 'absent' || value.granted === 'untimed') this.#timed.delete(id);
-    else this.#timed.set(id, snapshot);
-    for (const effect of effects) this.#carryOut(id, effect, snapshot);
-    return effects;
-  }
-
-  #carryOut(id: string, effect: LeaseEffect, { context }: Snapshot): void {
-    switch (effect.type) {
-      case 'store':
-        this.#items.set(LEASES + id, [context.renewed, context.ttlMs] satisfies LeaseItem);
-        return this.#startCountdown(id);
-      case 'remove':
-        for (const key of this.listKeys(id)) this.#deleteKey(key);
-        return this.#items.set(LEASES + id, undefined);
-      case 'propose.expiry': {
-        const { term, propose } = this.#leader as LeaseLeader;
-        return propose({ type: 'lease', action: 'expire', id, renewed: effect.renewed, term });
-      }
-      case 'refuse':
-        return;
+    const [effect] = effects;
+    if (effect?.type === 'store') {
+      storeLease(this.#items, id, [effect.dueMs, effect.ttlMs]);
+      const position = formatTime(effect.dueMs);
+      if (position < this.#firstDue) this.#firstDue = position;
     }
+    return effect;
   }
 
-  #load(id: string): Snapshot {
-    const timed = this.#timed.get(id);
-    if (timed !== undefined) return timed;
-    const item = this.#items.get<LeaseItem>(LEASES + id);
-    if (item === undefined) return absent;
-    const [renewed, ttlMs] = item;
-    return stepper.at(untimed, { ttlMs, renewed, dueMs: 0 });
-  }
-
-  #listNames(prefix: string): string[] {
-    return Array.from(this.#items.scan(prefix), ([name]) => name.slice(prefix.length));
+  *#scanNames(prefix: string): Iterable<string> {
+    for (const [name] of scanInSlices(this.#items, prefix)) yield name.slice(prefix.length);
   }
 }
 
-function toEvent(op: LeaseOperation, index: number, term: number): LeaseEvent {
-  switch (op.action) {
-    case 'grant':
-      return { type: 'grant', ttlMs: op.ttlMs, index };
-    case 'renew':
-      return { type: 'renew', index };
-    case 'revoke':
-      return { type: 'revoke' };
-    case 'expire':
-      return { type: 'expire', renewed: op.renewed, proposedTerm: op.term, term };
-  }
+/** Writes or deletes a lease, with its indexes. */
+function storeLease(items: StateItems, id: string, item: LeaseItem | undefined): void {
+  const before = items.get<LeaseItem>(LEASES + id);
+  items.set(LEASES + id, item);
+  if (before !== undefined) items.set(`${DUE}${formatTime(before[0])}/${id}`, undefined);
+  if (item !== undefined) items.add(`${DUE}${formatTime(item[0])}/${id}`, [0, null]);
+  const added = Number(item !== undefined) - Number(before !== undefined);
+  if (added !== 0) items.set(COUNT, [0, countLeases(items) + added] satisfies CountItem);
+}
+
+function countLeases(items: StateItems): number {
+  return items.get<CountItem>(COUNT)?.[1] ?? 0;
+}
+
+function formatTime(ms: number): string {
+  return String(ms).padStart(TIME_DIGITS, '0');
 }

@@ -1,0 +1,99 @@
+import type { Timers } from '../../runtime/ports.ts';
+import type { Sliced } from '../../util/sliced.ts';
+import { unlessDamaged } from './state-items.ts';
+
+/** The cost of the work in one turn. It takes 10 to 40 ms, which is well below the interval of heartbeats. */
+const SLICE_COST = 1000;
+
+type ApplyQueueHost = {
+  readonly timers: Timers;
+  /** Called after each task, and before each pause. */
+  onProgress(cost: number): void;
+  endTurn(): void;
+};
+
+/**
+ * Runs Raft's tasks on the replicated state in order: applying entries, serving reads, taking checkpoints and loading
+ * snapshots. A task normally runs at once. When a turn has used up its slice, the rest waits for the next turn, and Raft
+ * goes on in between.
+ */
+export class ApplyQueue {
+  readonly #host: ApplyQueueHost;
+  readonly #sliceCost: number;
+  readonly #tasks: Sliced[] = [];
+  #state: 'idle' | 'running' | 'paused' | 'stopped' = 'idle';
+  /** What is left of the current slice, or during a pause the size of the next one. */
+  #budget: number;
+
+  constructor(host: ApplyQueueHost, sliceCost = SLICE_COST) {
+    this.#host = host;
+    this.#sliceCost = sliceCost;
+    this.#budget = sliceCost;
+  }
+
+  get isIdle(): boolean {
+    return this.#state === 'idle';
+  }
+
+  /**
+   * @param entries the number of log entries in the task. During a pause they lengthen the next slice, so that a slow
+   *   follower does not accept entries faster than it applies them
+   */
+  add(task: Sliced, entries = 0): void {
+    this.#tasks.push(task);
+    if (this.#state === 'paused') this.#budget += entries;
+    if (this.#state === 'idle') this.#runSlice();
+  }
+
+  /** Adds a task that needs no pause. */
+  addShort(run: () => void): void {
+    this.add(asSliced(run));
+  }
+
+  endTurn(): void {
+    if (this.isIdle) this.#budget = this.#sliceCost;
+  }
+
+  /** Abandons all tasks for good. An unfinished entry stays invisible. */
+  stop(): void {
+    this.#state = 'stopped';
+    this.#host.timers.clear('apply');
+  }
+
+  #runSlice(): void {
+    this.#state = 'running';
+    while (this.#state === 'running') {
+      const [task] = this.#tasks;
+      if (task === undefined) this.#state = 'idle';
+      else if (this.#budget <= 0) this.#pause();
+      else unlessDamaged(() => this.#advance(task));
+    }
+  }
+
+  #advance(task: Sliced): void {
+    const before = this.#budget;
+    while (this.#budget > 0) {
+      const step = task.next();
+      if (step.done) {
+        this.#tasks.shift();
+        break;
+      }
+      this.#budget -= step.value;
+    }
+    this.#host.onProgress(before - this.#budget);
+  }
+
+  #pause(): void {
+    this.#state = 'paused';
+    this.#budget = this.#sliceCost;
+    this.#host.timers.set('apply', 0, () => {
+      this.#runSlice();
+      this.#host.endTurn();
+    });
+  }
+}
+
+function* asSliced(run: () => void): Sliced {
+  run();
+  yield 0;
+}

@@ -1,0 +1,84 @@
+import { ERROR, type Stamps } from '../../../../machines/operations.ts';
+import { counted } from '../../../util/format.ts';
+import type { StateItems } from '../state-items.ts';
+import type { Plan, Refusal } from './transaction.ts';
+
+const TOTAL = 'deleted-bytes';
+type TotalItem = readonly [0, bytes: number];
+
+/** The record of a removal may split a page of the database. */
+const PAGE_BYTES = 4096;
+/** A key is in its removal record and in that of its lease's index, first in the journal and then in the database. */
+const KEY_COPIES = 4;
+
+/**
+ * Counts the disk space that deletions need. A checkpoint writes a removal record for each deleted key before it frees
+ * any, so a large deletion could fill the rest of a disk, and again at each restart.
+ *
+ * The total is replicated, and the leader stamps each deletion with a limit for it. So all nodes refuse the same
+ * entries, and concurrent deletions cannot exceed the space together.
+ */
+export class DeletedBytes {
+  readonly #items: StateItems;
+  #total = 0;
+  /** The total as of the latest checkpoint that has begun, and as of the latest durable one. */
+  #flushed = 0;
+  #saved = 0;
+
+  constructor(items: StateItems) {
+    this.#items = items;
+  }
+
+  /** What all deletions in the life of the cluster have needed. */
+  get total(): number {
+    return this.#total;
+  }
+
+  /** What the deletions since this node's latest durable checkpoint need. */
+  get unsaved(): number {
+    return this.#total - this.#saved;
+  }
+
+  add(key: string): void {
+    this.#total += estimateRemoval(key);
+  }
+
+  /** Refuses writes whose deletions exceed the leader's limit. */
+  check(writes: Plan['writes'], { deletionLimit }: Stamps): Refusal | null {
+    if (deletionLimit === undefined) return null;
+    let [total, deletions, fitting] = [this.#total, 0, 0];
+    for (const [key, state] of writes) {
+      if (state !== null) continue;
+      total += estimateRemoval(key);
+      deletions += 1;
+      if (total <= deletionLimit) fitting += 1;
+    }
+    if (fitting === deletions) return null;
+    const text =
+      `nothing was deleted: the fullest disk has room to record the deletion of ${counted(fitting, 'key')} now, and ` +
+      `the request deletes ${counted(deletions, 'key')}. Delete in parts, such as longer prefixes; each part makes ` +
+      'room for the next within seconds';
+    return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'diskFull' };
+  }
+
+  /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
+  flush(): void {
+    if (this.#total > this.#flushed) this.#items.set(TOTAL, [0, this.#total] satisfies TotalItem);
+    this.#flushed = this.#total;
+  }
+
+  settle(): void {
+    this.#saved = this.#flushed;
+  }
+
+  /** Follows a checkpoint that has replaced the items. */
+  reload(): void {
+    this.#total = this.#items.peek<TotalItem>(TOTAL)?.[1] ?? 0;
+    this.#flushed = this.#total;
+    this.settle();
+  }
+}
+
+function estimateRemoval(key: string): number {
+  return PAGE_BYTES + KEY_COPIES * key.length;
+}
