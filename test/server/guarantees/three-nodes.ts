@@ -4,6 +4,8 @@ import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { INTERFACES, type Session } from './interfaces.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
+/** How long a test waits for a wrong answer. On a slow machine it may miss one, but never fails a right one. */
+export const WINDOW_MS = 150;
 
 /** What the test of a guarantee gets for one interface. */
 export type Scene = {
@@ -45,6 +47,10 @@ export class ThreeNodes {
     afterAll(() => stop());
   }
 
+  etcdUrl(id: string): string {
+    return `http://127.0.0.1:${this.#etcdPorts[NODES.indexOf(id)]}`;
+  }
+
   /** Transfers the leadership, and waits until these nodes know it. */
   async elect(to: string, nodes = NODES): Promise<void> {
     await eventually(async () => {
@@ -72,7 +78,7 @@ export class ThreeNodes {
       const meet = createBarrier(interfaces.length);
       const runs = interfaces.map(([name, openSession]) => {
         const open = (id: string, deadlineMs = 60_000) =>
-          openSession({ http: this.nodes.url(id), etcd: `http://${this.#etcdAddress(id)}` }, deadlineMs);
+          openSession({ http: this.nodes.url(id), etcd: this.etcdUrl(id) }, deadlineMs);
         this.#scenes += 1;
         const prefix = `${this.#scenes}/${name}/`;
         return check({
@@ -93,12 +99,8 @@ export class ThreeNodes {
   };
 
   async #start(): Promise<void> {
-    await Promise.all(NODES.map((id) => this.nodes.run(id, '--etcd', this.#etcdAddress(id))));
+    await Promise.all(NODES.map((id) => this.nodes.run(id, '--etcd', new URL(this.etcdUrl(id)).host)));
     await Promise.all(NODES.map((id) => this.nodes.ready(id)));
-  }
-
-  #etcdAddress(id: string): string {
-    return `127.0.0.1:${this.#etcdPorts[NODES.indexOf(id)]}`;
   }
 }
 

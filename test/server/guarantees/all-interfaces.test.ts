@@ -5,7 +5,7 @@ import type { Comparison } from '../../../src/client/transaction.ts';
 import { monotonicMs, sleepActive } from '../../../src/host/clock.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { type Item, LONG_MS, PAGE_SIZE, type Session, type Watched } from './interfaces.ts';
-import { eventually, ThreeNodes } from './three-nodes.ts';
+import { eventually, ThreeNodes, WINDOW_MS } from './three-nodes.ts';
 
 /** Each guarantee of the Raft store's keys, tested through HTTP, the client library and gRPC on three nodes. */
 
@@ -13,8 +13,6 @@ ignoreStalls();
 const { guarantee } = new ThreeNodes();
 
 const SHORT_MS = TTL_MS.min;
-/** The time that a test allows for a wrong answer to arrive. The right behaviour passes with any value. */
-const WINDOW_MS = 150;
 
 const put = (key: string, value: unknown = 1) => ({ type: 'put', key, value }) as const;
 const get = (key: string) => ({ type: 'get', key }) as const;
