@@ -114,50 +114,63 @@ it.each(Object.keys(COMMANDS))('the help of %s gives commands that work as typed
   expect(help.match(BARE_COMMAND)).toBeNull();
 });
 
-describe.each(PAGES)('%s', (page) => {
-  const text = readFileSync(join(ROOT, page), 'utf8');
+/** Tests one rule on all pages. A failure lists each violation with its page. */
+function rule(
+  title: string,
+  findViolations: (text: string, page: string) => string[] | Promise<string[]>,
+): void {
+  it(title, async () => {
+    const violations = [];
+    for (const page of PAGES)
+      for (const found of await findViolations(readFileSync(join(ROOT, page), 'utf8'), page))
+        violations.push(`${page}: ${found}`);
+    expect(violations).toEqual([]);
+  });
+}
 
-  it('links only to existing files', () => {
+describe('every page', () => {
+  rule('links only to existing files', (text, page) => {
     const links = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1] as string);
     const local = links.filter((link) => !/^(?:https?:|#|mailto:)/.test(link));
-    const broken = local.filter((link) => !existsSync(join(ROOT, dirname(page), link.replace(/#.*$/, ''))));
-    expect(broken).toEqual([]);
+    return local.filter((link) => !existsSync(join(ROOT, dirname(page), link.replace(/#.*$/, ''))));
   });
 
-  it('links only to existing headings', () => {
+  rule('links only to existing headings', (text, page) => {
     const links = [...text.matchAll(/\]\(([^)\s#:]*)#([^)\s]+)\)/g)];
     const broken = links.filter(([, file, anchor]) => {
       const target = file === '' ? join(ROOT, page) : join(ROOT, dirname(page), file as string);
       if (!target.endsWith('.md') || !existsSync(target)) return false;
       return !anchorsOf(readFileSync(target, 'utf8')).has(anchor as string);
     });
-    expect(broken.map(([link]) => link.slice(2, -1))).toEqual([]);
+    return broken.map(([link]) => link.slice(2, -1));
   });
 
-  it('names only existing files and folders', () => {
+  rule('names only existing files and folders', (text) => {
     const paths = codeIn(text).filter((code) => /^(?:src|machines|docs|scripts|\.ci)\/[\w./-]+$/.test(code));
-    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+    return paths.filter((path) => !existsSync(join(ROOT, path)));
   });
 
-  it('contains only existing commands and options', async () => {
+  rule('contains only existing commands and options', async (text) => {
     vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    const refused = [];
     for (const [name, ...args] of callsIn(text)) {
       if (['help', 'version', '…'].includes(name as string)) continue;
       // With --help, a command parses its options and does nothing else.
       const end = args.includes('--') ? args.indexOf('--') : args.length;
-      const code = COMMANDS[name as string]?.([...args.slice(0, end), '--help']);
-      await expect(code, `npx actorum ${name} ${args.join(' ')}`).resolves.toBe(0);
+      const code = await COMMANDS[name as string]?.([...args.slice(0, end), '--help']).catch(String);
+      if (code !== 0) refused.push(`npx actorum ${name} ${args.join(' ')} (${code ?? 'unknown command'})`);
     }
+    return refused;
   });
 
-  it('contains only commands that work without a global installation', () => {
+  rule('contains only commands that work without a global installation', (text) => {
     const blocks = [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].map(([, block]) => block as string);
-    expect(blocks.flatMap((block) => block.match(BARE_COMMAND) ?? [])).toEqual([]);
+    return blocks.flatMap((block) => block.match(BARE_COMMAND) ?? []);
   });
 
-  it('names only existing npm scripts', () => {
+  rule('names only existing npm scripts', (text) => {
     const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: object };
     const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1] as string);
-    expect(named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name))).toEqual([]);
+    return named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name));
   });
 });

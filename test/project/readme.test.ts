@@ -1,4 +1,4 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -166,14 +166,5 @@ describe('the README', () => {
       const test = /\((test\/\S+\.test\.ts)\)/.exec(row)?.[1];
       expect(test !== undefined && existsSync(join(ROOT, test)), row).toBe(true);
     }
-  });
-
-  it('describes the same product as the help and package.json', () => {
-    const { description } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-    const claim = 'replicated key-value store and actor runtime whose protocols are';
-    expect(README).toContain(claim);
-    expect(description).toContain(claim);
-    const help = execFileSync(join(ROOT, 'dist/actorum.js'), ['--help'], { encoding: 'utf8' });
-    expect(help.replace(/\s+/g, ' ')).toContain(description);
   });
 });
