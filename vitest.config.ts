@@ -71,7 +71,8 @@ const SHARED = {
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
   // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see decision 0062.
-  experimental: { viteModuleRunner: false, nodeLoader: false },
+  // Coverage needs that runner, because it can only map code that Vite has transformed.
+  experimental: { viteModuleRunner: process.argv.includes('--coverage'), nodeLoader: false },
   setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };
 
@@ -94,6 +95,12 @@ export default defineConfig({
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     sequence: { sequencer: LongestFirst },
+    // Only for `npm run coverage`. Code that runs in child processes or in a browser is not counted.
+    coverage: {
+      include: ['src/**/*.ts', 'machines/**/*.ts'],
+      reporter: ['text-summary', 'html'],
+      reportOnFailure: true,
+    },
     reporters: ['default', './test/support/closing-line.ts'],
   },
 });
