@@ -33,6 +33,11 @@ export type OwnNodes = {
   restart(actors?: NodeOptions['actors']): Promise<void>;
 };
 
+/** The refusals of a worker whose database is slow. `ask` repeats only these, so a test sees every other one. */
+const SLOW_DATABASE = /does not answer|has no lease|no worker owns the actor yet|was not committed within/;
+const MAX_RETRIES = 5;
+const RETRY_MS = 500;
+
 type Database = Pick<NodeOptions, 'store' | 'storeSchema'> & { giveBack?(): void };
 
 /** In the soak, each test of the conformance suite has a new schema, and each worker has its own connections. */
@@ -78,11 +83,12 @@ export async function ownNodes(
   });
   const ask: OwnNodes['ask'] = async (method, path, body, headers = {}) => {
     const text = typeof body === 'string' ? body : JSON.stringify(body);
-    const answer = await askPlainly(urls[0] + path, method, text, headers);
-    // A worker refuses a request, without applying it, if a slow database delays it.
-    if (answer.status !== 503 || !onPostgres()) return answer;
-    await sleep(50);
-    return ask(method, path, body, headers);
+    for (let retries = 0; ; retries += 1) {
+      const answer = await askPlainly(urls[0] + path, method, text, headers);
+      const isDelayed = onPostgres() && answer.status === 503 && SLOW_DATABASE.test(answer.body.text);
+      if (!isDelayed || retries === MAX_RETRIES) return answer;
+      await sleep(RETRY_MS);
+    }
   };
   return {
     client,
