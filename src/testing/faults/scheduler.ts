@@ -24,6 +24,8 @@ export type FaultSchedulerOptions = {
   readonly cluster: Omit<FaultyCluster, 'prng' | 'draw'>;
   /** Faults without a rate take turns within this load. If absent, they occur at random, at their default rates. */
   readonly load?: Load;
+  /** Whether a fault with `:leader` waits for a leader. Otherwise it hits any node while there is none. */
+  expectsLeader(): boolean;
   /** Called when a fault begins, and as `<name>-end` when it ends. @param text details; empty at the end */
   record(fault: string, nodes: readonly string[], text: string): void;
   readonly tracer: Tracer | null;
@@ -37,6 +39,13 @@ type Open = {
   readonly index: number;
 };
 
+/** A fault of the nemesis, with its parameter. */
+type Planned = {
+  readonly fault: Fault;
+  readonly targetsLeader: boolean;
+  inject(): InjectedFault | null;
+};
+
 type Cut = NonNullable<Circumstances['cuts']>[number];
 type Clock = NonNullable<Circumstances['clocks']>[number];
 
@@ -45,8 +54,10 @@ const LASTS_MS = [500, 3000] as const;
 /** In the simulator, the share of faults whose first injection is early, and its time in milliseconds. */
 const EARLY_SHARE = 0.5;
 const EARLY_MS = [100, 1000] as const;
-/** A fault that cannot be injected at the start of its turn, as without a leader, tries again after this time. */
+/** A fault that has no target yet, or cannot be injected at the start of its turn, tries again after this time. */
 const RETRY_MS = 100;
+/** The share of its turn for which a fault lasts at least, if it has waited for its target. */
+const LEAST_TURN_SHARE = 0.5;
 
 /** Starts the faults of a run, each at its own rate, and ends them. */
 export class FaultScheduler {
@@ -80,19 +91,20 @@ export class FaultScheduler {
         if (injection.fault !== fault.name) continue;
         const cluster = this.#clusterFor(fault, own.fork());
         const inject = () => this.#inject(fault, cluster, injection.parameter);
+        const planned = { fault, inject, targetsLeader: injection.parameter === 'leader' };
         const perSecond = injection.perSecond ?? fault.perSecond;
         if (injection.perSecond === null && load !== undefined) {
           const turns =
             perSecond === null
               ? steadyTurnsOf(load)
               : turnsOf(load, byTurns.indexOf(injection), cluster.prng);
-          for (const turn of turns) this.#takeTurn(turn, fault, inject);
+          for (const turn of turns) this.#takeTurn(turn, planned);
         } else if (perSecond === null) this.#begin(fault, inject, null);
         else {
           // Many bugs need a fault during the first election, or before the first entries are on all disks.
           const isEarly = load === undefined && cluster.prng.chance(EARLY_SHARE);
           const firstMs = isEarly ? cluster.prng.between(...EARLY_MS) : cluster.prng.waitMs(perSecond);
-          this.#often(perSecond, fault, cluster.prng, inject, firstMs);
+          this.#often(perSecond, planned, cluster.prng, firstMs);
         }
       }
     }
@@ -147,37 +159,42 @@ export class FaultScheduler {
     return injected;
   }
 
-  #often(
-    perSecond: number,
-    fault: Fault,
-    prng: Prng,
-    inject: () => InjectedFault | null,
-    waitMs = prng.waitMs(perSecond),
-  ): void {
+  #often(perSecond: number, planned: Planned, prng: Prng, waitMs = prng.waitMs(perSecond)): void {
+    const begin = () => {
+      this.#begin(planned.fault, planned.inject, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
+      this.#often(perSecond, planned, prng);
+    };
     this.#options.clock.after(
       waitMs,
-      () => {
-        if (this.#isOver) return;
-        this.#begin(fault, inject, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
-        this.#often(perSecond, fault, prng, inject);
-      },
+      () => this.#awaitTarget(planned, begin),
       () => prng.waitMs(perSecond),
     );
   }
 
   /** @param turn its times count from now */
-  #takeTurn({ fromMs, toMs }: Turn, fault: Fault, inject: () => InjectedFault | null): void {
+  #takeTurn({ fromMs, toMs }: Turn, planned: Planned): void {
     const { clock } = this.#options;
     const attempt = (leftMs: number): void => {
       if (this.#isOver) return;
       const before = this.bands.length;
-      this.#begin(fault, inject, toMs === null ? null : () => leftMs);
+      this.#begin(planned.fault, planned.inject, toMs === null ? null : () => leftMs);
       if (this.bands.length === before && leftMs > RETRY_MS)
         clock.after(RETRY_MS, () => attempt(leftMs - RETRY_MS));
     };
     const lengthMs = (toMs ?? Number.POSITIVE_INFINITY) - fromMs;
-    if (fromMs === 0) attempt(lengthMs);
-    else clock.after(fromMs, () => attempt(lengthMs));
+    const begin = (waitedMs: number) => attempt(Math.max(lengthMs - waitedMs, lengthMs * LEAST_TURN_SHARE));
+    if (fromMs === 0) this.#awaitTarget(planned, begin);
+    else clock.after(fromMs, () => this.#awaitTarget(planned, begin));
+  }
+
+  /** Calls `begin` as soon as the fault has its target, unless all faults end first. */
+  #awaitTarget(planned: Planned, begin: (waitedMs: number) => void, waitedMs = 0): void {
+    if (this.#isOver) return;
+    const { clock, expectsLeader } = this.#options;
+    const mustWait =
+      planned.targetsLeader && expectsLeader() && this.#findLeader(planned.fault) === undefined;
+    if (mustWait) clock.after(RETRY_MS, () => this.#awaitTarget(planned, begin, waitedMs + RETRY_MS));
+    else begin(waitedMs);
   }
 
   /** @param lasts returns the duration in milliseconds; null for a fault that lasts until `heal` */
@@ -187,12 +204,12 @@ export class FaultScheduler {
     lasts: ((injected: InjectedFault) => number) | null,
   ): void {
     const { clock, cluster } = this.#options;
-    const leader = cluster.nodes.find(({ leads }) => leads)?.name;
+    const leaders = cluster.nodes.filter(({ leads }) => leads).map(({ name }) => name);
     const cutBefore = this.circumstances.cuts.length;
     const injected = begin();
     if (injected === null) return;
     const { nodes, end, next } = injected;
-    const text = describe(injected, leader);
+    const text = describe(injected, leaders);
     const fromMs = clock.nowMs;
     const index = this.bands.length;
     this.bands.push({ fault: fault.name, nodes, text, fromMs, toMs: end === undefined ? fromMs : null });
@@ -263,12 +280,21 @@ export class FaultScheduler {
   #clusterFor(fault: Fault, prng: Prng): FaultyCluster {
     const { cluster } = this.#options;
     const draw = (isLeader = false) => {
-      const leader = isLeader ? cluster.nodes.find(({ isRunning, leads }) => isRunning && leads) : undefined;
+      const leader = isLeader ? this.#findLeader(fault) : undefined;
       const node = leader ?? prng.pick(cluster.nodes);
       return this.#isAffected(fault, node) ? null : node;
     };
     const cut = (links: readonly Link[]) => this.#cut(links);
     return Object.create(cluster, { prng: { value: prng }, draw: { value: draw }, cut: { value: cut } });
+  }
+
+  /** Finds a running leader that this fault does not affect yet. A killed process may not have exited yet. */
+  #findLeader(fault: Fault): FaultyNode | undefined {
+    const isKilled = ({ name }: FaultyNode) =>
+      [...this.#open].some((open) => open.fault === kill && open.nodes.includes(name));
+    return this.#options.cluster.nodes.find(
+      (node) => node.isRunning && node.leads && !isKilled(node) && !this.#isAffected(fault, node),
+    );
   }
 
   /** Whether this fault affects this node, and no other, now. */
@@ -281,8 +307,8 @@ export class FaultScheduler {
 }
 
 /** `n3 (leader): 350 ms longer`. A text that already names the nodes is used alone. */
-function describe({ nodes, text = '' }: InjectedFault, leader: string | undefined): string {
-  const names = nodes.map((name) => (name === leader ? `${name} (leader)` : name)).join(', ');
+function describe({ nodes, text = '' }: InjectedFault, leaders: readonly string[]): string {
+  const names = nodes.map((name) => (leaders.includes(name) ? `${name} (leader)` : name)).join(', ');
   if (text === '' || names === '') return names + text;
   return nodes.every((name) => text.includes(name)) ? text : `${names}: ${text}`;
 }

@@ -224,6 +224,8 @@ export class Run {
       abandoned: this.#abandoned,
     });
     this.#faulty = faulty;
+    // A program that shows no leader for a third of the load probably has none, or none that can be detected.
+    const firstLeaderDeadlineMs = sinceStartMs() + this.options.timeMs / 3;
     this.#faults = new FaultScheduler({
       clock: {
         get nowMs() {
@@ -234,6 +236,7 @@ export class Run {
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
+      expectsLeader: () => this.leaders.seen.length > 0 || sinceStartMs() < firstLeaderDeadlineMs,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
         this.recorder.nemesis(fault, nodes);

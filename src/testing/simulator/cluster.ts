@@ -78,6 +78,7 @@ export class Cluster {
       clock: schedule,
       prng: prng.fork(),
       cluster: this.#forFaults(),
+      expectsLeader: () => options.store === undefined,
       record,
       tracer,
     });

@@ -39,6 +39,13 @@ describe('the faults of a simulation', () => {
     expect(transfers.filter((line) => /(n\d),\1$/.test(line))).toEqual([]);
   });
 
+  it('wait for a leader if they target it', () => {
+    const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 5, seconds: 10, opsPerSecond: 1 };
+    const { faults } = simulate({ ...options, nemesis: readNemesis('kill:leader@3,pause:leader@3') });
+    expect(faults.length).toBeGreaterThan(5);
+    expect(faults.filter(({ text }) => !text.includes('(leader)'))).toEqual([]);
+  });
+
   // A failure can be reduced by leaving out one fault after the other.
   it('occur as they did when another fault is left out', () => {
     const alone = injected('clock-skew:20@1');
@@ -58,6 +65,7 @@ it('the first partition of real processes always splits the cluster; later ones 
         prng: new Prng(seed),
         cluster: { nodes, cut: () => () => {} } as unknown as FaultyCluster,
         load: { loadMs: 60_000, intervalMs: 10_000 },
+        expectsLeader: () => true,
         record: () => {},
         tracer: null,
       });
@@ -94,7 +102,7 @@ describe('the turns of a fault of real processes', () => {
     ]);
   });
 
-  /** The bands of a nemesis in a load of 10 s. The cluster has only one node until `growsAtMs`. */
+  /** The bands of a nemesis in a load of 10 s. The cluster has only one node, and no leader, until `growsAtMs`. */
   function bandsOf(nemesis: string, growsAtMs = 0) {
     const timers: [dueMs: number, run: () => void][] = [];
     const clock = { nowMs: 0, after: (ms: number, run: () => void) => timers.push([clock.nowMs + ms, run]) };
@@ -102,10 +110,11 @@ describe('the turns of a fault of real processes', () => {
       get nodes() {
         return ['n1', 'n2']
           .slice(0, clock.nowMs < growsAtMs ? 1 : 2)
-          .map((name) => ({ name, clockOffsetMs: 0 }));
+          .map((name) => ({ name, clockOffsetMs: 0, isRunning: true, leads: name === 'n2' }));
       },
       cut: () => () => {},
       disturb: () => () => {},
+      pause: () => () => {},
     } as unknown as FaultyCluster;
     const load = { loadMs: 10_000, intervalMs: 10_000 };
     const scheduler = new FaultScheduler({
@@ -113,6 +122,7 @@ describe('the turns of a fault of real processes', () => {
       prng: new Prng(1),
       cluster,
       load,
+      expectsLeader: () => true,
       record: () => {},
       tracer: null,
     });
@@ -130,6 +140,13 @@ describe('the turns of a fault of real processes', () => {
       [0, 6000],
       [7500, null],
     ]);
+  });
+
+  it('wait for the leader that they target, and then last for at least half of their time', () => {
+    const [[plannedFromMs, plannedToMs]] = bandsOf('pause:leader') as [[number, number]];
+    const [[fromMs, toMs]] = bandsOf('pause:leader', plannedToMs) as [[number, number]];
+    expect(fromMs).toBeGreaterThanOrEqual(plannedToMs);
+    expect(toMs - fromMs).toBeCloseTo((plannedToMs - plannedFromMs) / 2);
   });
 
   it('begin later if the fault cannot be injected yet, and end as planned', () => {
