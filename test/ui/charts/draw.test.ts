@@ -237,3 +237,19 @@ describe('a drawing', () => {
     expect(wide).toEqual([]);
   });
 });
+
+it('says that a state ignores an event only if no earlier branch handles it', async () => {
+  const machine = setup({ guards: { isReady: () => true } }).createMachine({
+    initial: 'waiting',
+    states: {
+      waiting: { on: { ping: {}, start: [{ guard: 'isReady', target: 'running' }, {}] } },
+      running: {},
+    },
+  });
+  const texts = (await drawChart(machine)).match(/<text.*?<\/text>/gs) ?? [];
+  const lines = texts.map((text) => text.replace(/<[^>]*>/g, ''));
+  expect(lines.filter((line) => line.includes('ignores'))).toEqual([
+    'ignores ping',
+    'otherwise ignores start',
+  ]);
+});

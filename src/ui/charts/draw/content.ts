@@ -108,9 +108,8 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
         ...(index === group.length - 1 ? [] : [{ role: 'mark', text: ',' } as const]),
       ]);
       const isIgnored = first.actions.length === 0 && first.guard === null && first.leadsTo === undefined;
-      return isIgnored
-        ? row([keyword('ignores'), ...events], group)
-        : row(transitionWords(events, first), group);
+      if (!isIgnored) return row(transitionWords(events, first), group);
+      return row([keyword(first.index === 0 ? 'ignores' : 'otherwise ignores'), ...events], group);
     });
     return [...own, ...handlers];
   }
@@ -181,9 +180,9 @@ function eventWord({ event, label }: TransitionModel): Span[] {
 function alike(transitions: readonly TransitionModel[]): TransitionModel[][] {
   const groups = new Map<string, TransitionModel[]>();
   for (const transition of transitions) {
-    const { event, guard, actions, leadsTo } = transition;
+    const { event, index, guard, actions, leadsTo } = transition;
     const isOnly = transitions.filter((other) => other.event === event).length === 1;
-    const key = JSON.stringify([guard, actions, leadsTo, isOnly ? '' : event]);
+    const key = JSON.stringify([guard ?? index > 0, actions, leadsTo, isOnly ? '' : event]);
     groups.set(key, [...(groups.get(key) ?? []), transition]);
   }
   return [...groups.values()];
