@@ -34,12 +34,13 @@ const STATE_IN = checkOf(stateIn('any'));
  * A copy of a guard in which every predicate of the user is replaced by a call of `questions`. XState still handles
  * names, params, `and`, `or`, `not` and `stateIn`.
  *
- * @throws CannotAccelerate when a name has no implementation, or the kind of guard is unknown
+ * @throws UsageError when a name has no implementation, or the kind of guard is unknown
  */
 export function questioning(guard: unknown, guards: Guards, questions: Questions, place: Place): unknown {
   if (guard === undefined) return undefined;
   if (typeof guard === 'string') {
-    if (guards[guard] === undefined) place.refuse(`the guard "${guard}" has no implementation`);
+    if (guards[guard] === undefined)
+      place.refuse(`the guard "${guard}" has no implementation`, 'add it to the guards of `setup`');
     return guard;
   }
   if (typeof guard === 'function') {
@@ -48,14 +49,15 @@ export function questioning(guard: unknown, guards: Guards, questions: Questions
       return (_args: unknown, params: unknown) => questions.ask(guard as UserFunction, params);
     if (check === STATE_IN) return guard;
     if (!COMBINATORS.has(check) || inner === undefined)
-      place.refuse("a guard has a `check` that is not XState's own");
+      place.refuse("a guard has a `check` that is not XState's own", 'use a plain function');
     const changed = () => {};
     return Object.assign(changed, guard, {
       guards: (inner as readonly unknown[]).map((one) => questioning(one, guards, questions, place)),
     });
   }
   const { type, params } = guard as { readonly type: string; readonly params?: unknown };
-  if (guards[type] === undefined) place.refuse(`the guard "${type}" has no implementation`);
+  if (guards[type] === undefined)
+    place.refuse(`the guard "${type}" has no implementation`, 'add it to the guards of `setup`');
   if (typeof params !== 'function') return guard;
   return { ...guard, params: () => questions.compute(params as UserFunction) };
 }

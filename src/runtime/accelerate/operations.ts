@@ -1,18 +1,13 @@
 import { assign, emit, enqueueActions, log, raise, sendTo } from 'xstate';
+import { UsageError } from '../../util/usage.ts';
 import type { BuiltIn, UserFunction } from './xstate.ts';
 
-/** The error for a machine that cannot be accelerated. It names the reason and the state. */
-export class CannotAccelerate extends Error {
-  /**
-   * @param machine the id of the machine
-   * @param where the state, and the action or guard, such as `state "m.a", entry action "greet"`
-   * @param why the feature that cannot be replayed exactly
-   */
-  constructor(machine: string, where: string, why: string) {
-    super(`cannot accelerate the machine "${machine}": ${where}: ${why}`);
-    this.name = 'CannotAccelerate';
-  }
-}
+/** What a protocol chart does in place of the features that the stepper lacks. */
+export const INSTEAD = {
+  ofTimers:
+    'emit the effect "timer.set" and handle its event instead, as the raft chart does with setElectionTimer and election.timeout',
+  ofActors: 'emit an effect instead, and let the code that runs the chart send the result as an event',
+} as const;
 
 /** A place in a machine, for error messages. */
 export class Place {
@@ -29,8 +24,12 @@ export class Place {
     return new Place(this.#machine, `${this.#where}, ${part}`);
   }
 
-  refuse(why: string): never {
-    throw new CannotAccelerate(this.#machine, this.#where, why);
+  /** @throws UsageError that names this place, the feature that cannot be replayed exactly, and its alternative */
+  refuse(why: string, alternative: string): never {
+    throw new UsageError(
+      `the stepper cannot run the chart "${this.#machine}": ${this.#where}: ${why}`,
+      alternative,
+    );
   }
 }
 
@@ -100,7 +99,7 @@ type Actions = { readonly [name: string]: unknown };
  * Converts an action into an operation.
  *
  * @param isRequired whether a name without an implementation is an error; otherwise it does nothing, as in XState
- * @throws CannotAccelerate when the action cannot be replayed exactly
+ * @throws UsageError when the action cannot be replayed exactly
  */
 export function compileAction(
   reference: ActionReference,
@@ -114,8 +113,10 @@ export function compileAction(
   const name = typeof reference === 'string' ? reference : reference.type;
   const named = place.at(`action "${name}"`);
   const found = actions[name];
-  if (found === undefined && isRequired) named.refuse('it has no implementation');
-  if (found !== undefined && typeof found !== 'function') named.refuse('its implementation is no function');
+  if (found === undefined && isRequired)
+    named.refuse('it has no implementation', 'add it to the actions of `setup`');
+  if (found !== undefined && typeof found !== 'function')
+    named.refuse('its implementation is not a function', 'define it with `update` or `effects`');
   const params = typeof reference === 'string' ? undefined : reference.params;
   return compile(found as UserFunction | undefined, name, params, named);
 }
@@ -130,7 +131,7 @@ function compile(action: UserFunction | undefined, type: string, params: unknown
       return operationOf(PATCH, type, { does: pureUpdate, action });
     return operationOf(ASSIGN, type, {
       ...given,
-      spawn: () => place.refuse('xstate.assign spawns an actor'),
+      spawn: () => place.refuse('xstate.assign spawns an actor', INSTEAD.ofActors),
     });
   }
   if (resolve === RESOLVERS.enqueueActions) {
@@ -138,9 +139,11 @@ function compile(action: UserFunction | undefined, type: string, params: unknown
       return operationOf(EFFECTS, type, { does: pureEffects, action });
     return operationOf(ENQUEUE, type, given);
   }
-  if (!SIMPLE.has(resolve))
-    place.refuse(`${String((action as Marks).type)} changes or outlives the snapshot`);
-  if (delay !== undefined) place.refuse('its event is delayed, and a timer outlives the snapshot');
+  if (!SIMPLE.has(resolve)) {
+    const name = String((action as Marks).type);
+    place.refuse(`${name} is not supported`, name === 'xstate.cancel' ? INSTEAD.ofTimers : INSTEAD.ofActors);
+  }
+  if (delay !== undefined) place.refuse('its event is delayed', INSTEAD.ofTimers);
   return operationOf(BUILT_IN, (action as unknown as BuiltIn).type, given);
 }
 

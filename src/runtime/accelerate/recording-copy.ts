@@ -5,6 +5,7 @@ import {
   compileAction,
   DONE,
   type EventTemplate,
+  INSTEAD,
   type Operation,
   OUTPUT,
   operationOf,
@@ -117,7 +118,7 @@ export class RecordingCopy {
 
   /**
    * @param machine a copy that no other code uses, because it is changed
-   * @throws CannotAccelerate when it has a feature that cannot be replayed exactly
+   * @throws UsageError when it has a feature that cannot be replayed exactly
    */
   constructor(machine: Machine) {
     this.#machine = machine;
@@ -264,16 +265,20 @@ export class RecordingCopy {
 
   #prepare(node: StateNode): void {
     const place = new Place(this.#machine.id, `state "${node.id}"`);
-    if (node.invoke.length > 0) place.refuse(`it invokes "${String(node.invoke[0]?.src)}"`);
-    if (node.config.after !== undefined) place.refuse('`after` needs a timer, which outlives the snapshot');
-    if (node.type === 'history') place.refuse('history states are not supported');
+    if (node.invoke.length > 0) place.refuse(`it invokes "${String(node.invoke[0]?.src)}"`, INSTEAD.ofActors);
+    if (node.config.after !== undefined) place.refuse('`after` is not supported', INSTEAD.ofTimers);
+    if (node.type === 'history')
+      place.refuse(
+        'history states are not supported',
+        'keep the previous state in the context, and return to it with guards',
+      );
     const noteQueue = tellingAction((queue) => this.#recording.watch(queue));
     node.entry = [...this.#telling(node.entry, place.at('entry')), noteQueue];
     node.exit = this.#telling(node.exit, place.at('exit'));
     node.initial.actions = this.#telling(node.initial.actions, place.at('initial'));
     if (node.output !== undefined) {
       const configured = node.output;
-      if (hasFunctions(configured)) place.refuse('functions within an output: make the output a function');
+      if (hasFunctions(configured)) place.refuse('functions within an output', 'make the output a function');
       node.output = tellingOutput((event) => this.#recording.output(configured, event));
     }
     for (const [type, transitions] of node.transitions) {

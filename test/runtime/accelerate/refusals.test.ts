@@ -13,8 +13,8 @@ import {
   stopChild,
 } from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
-import { CannotAccelerate } from '../../../src/runtime/accelerate/operations.ts';
 import { createScope } from '../../../src/runtime/accelerate/scope.ts';
+import { UsageError } from '../../../src/util/usage.ts';
 
 const child = fromPromise(async () => 1);
 
@@ -26,7 +26,7 @@ function withState(a: object, implementations: object = {}): AnyStateMachine {
 
 const REFUSED: readonly (readonly [what: string, machine: () => AnyStateMachine, text: string])[] = [
   ['invoke', () => withState({ invoke: { src: child } }), 'state "m.a": it invokes "xstate.invoke.0.m.a"'],
-  ['after', () => withState({ after: { 10: 'b' } }), 'state "m.a": `after` needs a timer'],
+  ['after', () => withState({ after: { 10: 'b' } }), 'state "m.a": `after` is not supported'],
   [
     'history',
     () => withState({ initial: 'x', states: { x: {}, y: { type: 'history' } } }),
@@ -35,9 +35,13 @@ const REFUSED: readonly (readonly [what: string, machine: () => AnyStateMachine,
   [
     'spawnChild',
     () => withState({ entry: spawnChild(child) }),
-    'state "m.a", entry: xstate.spawnChild changes',
+    'state "m.a", entry: xstate.spawnChild is not supported',
   ],
-  ['stopChild', () => withState({ exit: stopChild('c') }), 'state "m.a", exit: xstate.stopChild changes'],
+  [
+    'stopChild',
+    () => withState({ exit: stopChild('c') }),
+    'state "m.a", exit: xstate.stopChild is not supported',
+  ],
   [
     'cancel as a named action',
     () => withState({ on: { go: { actions: 'forget' } } }, { actions: { forget: cancel('x') } }),
@@ -78,10 +82,19 @@ const REFUSED: readonly (readonly [what: string, machine: () => AnyStateMachine,
 describe('accelerate throws an error for a machine that it cannot replay exactly, and names the place', () => {
   for (const [what, machine, text] of REFUSED) {
     it(what, () => {
-      expect(() => accelerate(machine())).toThrow(CannotAccelerate);
-      expect(() => accelerate(machine())).toThrow(`cannot accelerate the machine "m": ${text}`);
+      expect(() => accelerate(machine())).toThrow(UsageError);
+      expect(() => accelerate(machine())).toThrow(`the stepper cannot run the chart "m": ${text}`);
     });
   }
+});
+
+it.each([
+  [{ after: { 10: 'b' } }, 'timer.set'],
+  [{ invoke: { src: 'work' } }, 'emit an effect'],
+])('the error for %j names the alternative', (state, alternative) => {
+  expect(() => accelerate(withState(state))).toThrow(
+    expect.objectContaining({ hint: expect.stringContaining(alternative) }),
+  );
 });
 
 describe('a feature that appears only during a step causes an error in that step', () => {
@@ -111,7 +124,7 @@ describe('a feature that appears only during a step causes an error in that step
       const machine = accelerate(withState({ on: { go: { actions: action } } }));
       const scope = createScope(machine, () => {});
       const step = () => machine.transition(machine.getInitialSnapshot(scope), { type: 'go' }, scope);
-      expect(step).toThrow(CannotAccelerate);
+      expect(step).toThrow(UsageError);
       expect(step).toThrow(text);
     });
   }
