@@ -1,6 +1,7 @@
 // Builds dist/: the executable, the modules of the libraries and commands, the pages, the types, and the client package.
 // See docs/decisions/0002-dependencies.md.
 import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import {
   appendFileSync,
   chmodSync,
@@ -8,6 +9,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
@@ -35,14 +37,22 @@ const common = {
 /** The packages whose code is in the executable or in a page. */
 const bundled = new Set();
 const written = new Set();
+/** Our own files from which the build is made. */
+const sources = new Set();
 
 async function build(options) {
-  const built = await esbuild.build({ ...options, metafile: true });
+  const built = await esbuild.build({ ...options, metafile: true }).catch((error) => {
+    // esbuild has printed the errors in the sources.
+    if (error.errors?.length > 0) process.exit(1);
+    throw error;
+  });
   const names = Object.values(built.metafile.outputs)
     .flatMap(({ inputs }) => Object.keys(inputs))
     .flatMap((file) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1] ?? []);
   for (const name of names) bundled.add(name);
   for (const file of Object.keys(built.metafile.outputs)) written.add(basename(file));
+  for (const file of Object.keys(built.metafile.inputs))
+    if (/^(src|machines)\//.test(file)) sources.add(file);
   return { ...built, licences: () => licences(new Set(names)) };
 }
 
@@ -238,6 +248,14 @@ writeFileSync(
   'dist/LICENSES.txt',
   `actorum.js and the pages contain code of these packages.\n\n${licences(bundled).join('\n')}`,
 );
+
+// In a clone, commands compare the sources with this list (src/host/package.ts). The package does not contain it.
+const fingerprints = [...sources].map((file) => ({
+  file,
+  modifiedMs: statSync(file).mtimeMs,
+  hash: createHash('sha1').update(readFileSync(file)).digest('base64'),
+}));
+writeFileSync('dist/sources.json', JSON.stringify(fingerprints));
 
 function run(command, ...args) {
   const { status } = spawnSync(command, args, { stdio: 'inherit' });

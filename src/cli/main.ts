@@ -1,4 +1,4 @@
-import { packageVersion, partOfPackage } from '../host/package.ts';
+import { findEditedSource, packageRoot, packageVersion, partOfPackage } from '../host/package.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import { command, helpList } from './command.ts';
 
@@ -8,17 +8,17 @@ type Entry = {
   readonly load: () => Promise<(args: readonly string[]) => Promise<number>>;
   /** It loads modules of the user, or has connections. Their timers must not keep the process alive. */
   readonly exits?: true;
+  /** It tests or shows the protocols, so in a clone it builds edited sources first. Other commands only warn. */
+  readonly rebuilds?: true;
 };
-
-/** The executable contains this module, but the other commands do not run its code. */
-const nodeCommand = async (args: readonly string[]) => (await import('./node.ts')).nodeCommand(args);
 
 /** All commands, under the headings of the help. command.ts shows how to write one. */
 const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {
   'Run:': {
     node: {
       summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
-      load: async () => nodeCommand,
+      // The executable contains this module, but the other commands do not run its code.
+      load: async () => (await import('./node.ts')).nodeCommand,
     },
     serve: {
       summary: 'serve keys and durable actors over HTTP: on Raft, on PostgreSQL, or as a conflict store',
@@ -51,15 +51,18 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
     sim: {
       summary: 'simulate a cluster in virtual time, reproducibly from a seed',
       load: async () => (await import('./sim.ts')).simCommand,
+      rebuilds: true,
     },
     check: {
       summary: 'explore every state of your machines, or of a protocol',
       load: async () => (await import('./check.ts')).checkCommand,
+      rebuilds: true,
       exits: true,
     },
     test: {
       summary: "test a cluster of Actorum's nodes or your own under faults, and write a report",
       load: async () => (await import('./test.ts')).testCommand,
+      rebuilds: true,
     },
     verify: {
       summary: 'check a history recorded by Actorum, Jepsen or Maelstrom',
@@ -70,6 +73,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
     charts: {
       summary: 'draw statecharts',
       load: async () => (await import('./charts.ts')).chartsCommand,
+      rebuilds: true,
       exits: true,
     },
     inspect: {
@@ -79,10 +83,12 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
     play: {
       summary: 'open the playground: a simulated cluster in your browser',
       load: async () => (await import('./play.ts')).playCommand,
+      rebuilds: true,
     },
     lab: {
       summary: 'compare eight ways to order writes when clocks are wrong',
       load: async () => (await import('./lab.ts')).labCommand,
+      rebuilds: true,
     },
   },
   'Develop:': {
@@ -130,7 +136,7 @@ Run "actorum <command> --help" for details on a command.`,
 
 async function main(args: readonly string[]): Promise<number> {
   const [first, ...rest] = args;
-  if (first === undefined && !process.stdin.isTTY) return nodeCommand([]);
+  if (first === undefined && !process.stdin.isTTY) return run('node', []);
   if (first === 'version' || first === '--version') process.stdout.write(`${packageVersion()}\n`);
   else if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
     if (rest[0] !== undefined) return run(rest[0], [...rest.slice(1), '--help']);
@@ -145,15 +151,34 @@ async function run(name: string, args: readonly string[]): Promise<number> {
     const names = [...COMMANDS.keys()].join(', ');
     throw new UsageError(`there is no command "${name}"`, `the commands are ${names}`);
   }
+  await checkBuild(entry);
   const code = await (await partOfPackage(entry.load))(args);
   // Ends the process when its output is written.
   return entry.exits ? new Promise(() => process.stdout.write('', () => process.exit(code))) : code;
 }
 
+/** Makes sure that a clone does not silently run an old build after its sources were edited. */
+async function checkBuild({ rebuilds }: Entry): Promise<void> {
+  const edited = findEditedSource();
+  if (edited === undefined) return;
+  const stale = `the build is out of date, because ${edited} has changed`;
+  if (!rebuilds) {
+    process.stderr.write(`actorum: ${stale}; this command runs the old code until you run "npm run build"\n`);
+    return;
+  }
+  process.stderr.write(`actorum: ${stale}; rebuilding\n`);
+  const { spawnSync } = await import('node:child_process');
+  const { status } = spawnSync(process.execPath, ['scripts/build.mjs', '--no-types'], {
+    cwd: packageRoot(),
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+  if (status !== 0) throw new UsageError('the build has failed', 'correct the error above, and try again');
+}
+
 /** Runs a node: Maelstrom passes options without a command. An option of `actorum test` without the command gets a hint. */
 async function commandless(args: readonly string[]): Promise<number> {
   try {
-    return await nodeCommand(args);
+    return await run('node', args);
   } catch (error) {
     // Other mistakes have advice of their own.
     if (!isUsageError(error) || !error.message.startsWith('there is no option')) throw error;

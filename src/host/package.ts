@@ -1,5 +1,6 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { UsageError } from '../util/usage.ts';
 
@@ -17,6 +18,28 @@ export function packageVersion(here?: string): string {
   if (!existsSync(file)) return 'unknown';
   const text = readFileSync(file, 'utf8');
   return String((JSON.parse(text) as { version: unknown }).version);
+}
+
+/** A source file at the time of the build. */
+type Fingerprint = { readonly file: string; readonly modifiedMs: number; readonly hash: string };
+
+/**
+ * Finds a source file that was edited after the running build was made. Only the build of a clone has the list of its
+ * sources, so an installed package checks nothing.
+ * @returns its path within the clone
+ */
+export function findEditedSource(): string | undefined {
+  const dist = dirname(fileURLToPath(import.meta.url));
+  const list = join(dist, 'sources.json');
+  if (basename(dist) !== 'dist' || !existsSync(list)) return undefined;
+  const isEdited = ({ file, modifiedMs, hash }: Fingerprint) => {
+    const path = `${dist}/../${file}`;
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined || stats.mtimeMs === modifiedMs) return false;
+    // A copy or a checkout changes the time, too.
+    return createHash('sha1').update(readFileSync(path)).digest('base64') !== hash;
+  };
+  return (JSON.parse(readFileSync(list, 'utf8')) as Fingerprint[]).find(isEdited)?.file;
 }
 
 /** The built page of `actorum play`. It has the same simulator as the built commands. */
