@@ -390,6 +390,69 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/http/disclosure.test.ts',
     title: 'on every route of the OpenAPI document',
   },
+  // A linearizable read reflects every acknowledged write, through each interface.
+  {
+    name: 'every gRPC read is served locally',
+    file: 'src/server/etcd/member.ts',
+    search: 'awaitReadTurn(this.node, isSerializable ? this.#answeredIndex : null)',
+    replace: 'awaitReadTurn(this.node, this.#answeredIndex)',
+    test: 'test/server/guarantees/all-interfaces.test.ts',
+    title: 'a node without a majority',
+  },
+  {
+    name: 'a transaction without a session token is served locally',
+    file: 'src/server/routes/transaction-routes.ts',
+    search: "'Actorum-Index')",
+    replace: "'Actorum-Index') ?? 0",
+    test: 'test/server/guarantees/all-interfaces.test.ts',
+    title: 'a node without a majority',
+  },
+  // A lease lasts for a TTL after each acknowledged renewal.
+  {
+    name: 'a keep-alive only reads its lease',
+    file: 'src/server/etcd/methods.ts',
+    search: 'member.renew(String(ID))',
+    replace: "member.request({ type: 'read_lease', id: String(ID) }).then(({ outcome }) => outcome.ttlMs)",
+    test: 'test/server/guarantees/all-interfaces.test.ts',
+    title: 'a renewed lease outlives its TTL',
+  },
+  // A lease deletes only its own keys.
+  {
+    name: 'lease 1 lists the keys of lease 12',
+    file: 'src/replica/raft/keys/leases.ts',
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: this is source code
+    search: '`${LEASED}${id}/`',
+    replace: 'LEASED + id',
+    test: 'test/server/guarantees/one-interface.test.ts',
+    title: 'keeps leases apart whose ids begin alike',
+  },
+  // A lock has one holder at a time.
+  {
+    name: 'a waiter takes the lock when its predecessor gives up',
+    file: 'src/client/lock.ts',
+    search: 'await queue.awaitDeletion(',
+    replace: 'return queue.awaitDeletion(',
+    test: 'test/server/guarantees/all-interfaces.test.ts',
+    title: 'the third client keeps waiting',
+  },
+  // A transaction takes the branch that its comparisons choose.
+  {
+    name: 'a missing key has a value to compare',
+    file: 'src/replica/raft/keys/transaction.ts',
+    search: "comparison.field !== 'value' && ",
+    replace: '',
+    test: 'test/server/guarantees/all-interfaces.test.ts',
+    title: 'fails every comparison of its value',
+  },
+  // Results that share a save have the same effects as results that do not.
+  {
+    name: 'a shared save holds back events for callbacks',
+    file: 'src/actors/executor/shared-save.ts',
+    search: ' + live.forCallbacks.length',
+    replace: '',
+    test: 'test/regressions/shared-save-differs-from-single-saves.test.ts',
+    title: 'delivers an event to a callback',
+  },
   // A machine without a bug is never suspended.
   {
     name: 'an outage counts as a crash of each running invocation',

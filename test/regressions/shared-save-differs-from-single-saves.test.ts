@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type AnyStateMachine, enqueueActions, fromPromise, setup } from 'xstate';
+import { type AnyStateMachine, enqueueActions, fromCallback, fromPromise, setup } from 'xstate';
 import { MemoryOwner } from '../actors/memory-owner.ts';
 
 /**
@@ -21,6 +21,7 @@ async function collect(
   const notified: unknown[] = [];
   const actors = {
     call: fromPromise(async ({ input }) => ({ item: input, list: [input], extra })),
+    listen: fromCallback(({ receive }) => receive(({ list }: Args) => notified.push(...list))),
     notify: fromPromise(({ input }) => new Promise(() => notified.push(input))),
   };
   const machine = setup({ actors }).createMachine({
@@ -44,6 +45,18 @@ async function collect(
   await owner.create('t/a');
   return { owner, notified, traced, actor: owner.readActor('t/a') as Args };
 }
+
+it('delivers an event to a callback before the next result can change its payload', async () => {
+  const { notified } = await collect(({ item, list, context, enqueue }) => {
+    if (item === 0) enqueue.spawnChild('listen', { id: 'listen' });
+    if (item === 4) {
+      enqueue.assign({ list });
+      enqueue.sendTo('listen', { type: 'SEEN', list });
+    }
+    if (item === 5) context.list.push(item);
+  });
+  expect(notified).toEqual([4]);
+});
 
 it('starts a promise that the next result cancels', async () => {
   const { notified } = await collect(({ item, enqueue }) => {
