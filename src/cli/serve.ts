@@ -95,11 +95,11 @@ const SERVE = command(
   .option('--tls-ca <file>', 'certificate of the CA that signed all node certificates')
   .option(
     '--etcd-client-ca <file>',
-    'CA for etcd client certificates; authenticated clients can read and write all keys (default: --tls-ca)',
+    'CA for etcd client certificates, required with TLS; authenticated clients can read and write all keys',
   )
   .option(
     '--token-file <file>',
-    'client tokens, one per line, each followed by read, write or admin. Without TLS, peers must also share an admin token',
+    'client tokens, one per line, each followed by metrics, read, write or admin. Without TLS, peers must also share an admin token',
   )
   .option(
     '--allow-origin <origin>',
@@ -264,6 +264,8 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   tuneHeap(options.actors.length > 0 || options.etcd !== null ? 'actors' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
+  // Without such files, SIGHUP keeps its default, so that closing a terminal ends the node.
+  if (options.credentials.hasFiles) process.on('SIGHUP', () => void options.credentials.reload(log, 'now'));
   const userCode = await openCode(options, log, supervisor);
   const serving = await serve(options, userCode, log);
   if (serving === null) return 1;
@@ -302,7 +304,8 @@ async function openCode(
 
 /** Prints what to try next, as soon as the node can serve requests. */
 async function printWelcome(options: ServeOptions, serving: Serving, { hook }: UserCode): Promise<void> {
-  const { id, tokens, isOpen, tls } = options;
+  const { id, isOpen } = options;
+  const { tls, tokens } = options.credentials.current;
   const { node, url, store } = serving;
   const others = node?.status().membership.voters.filter((name) => name !== id) ?? [];
   if (others.length > 0)

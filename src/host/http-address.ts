@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../util/usage.ts';
-import { RIGHTS, readClientTokens } from './token.ts';
+import { toTrustAnchors } from './certificates.ts';
+import { parseClientTokens, RIGHTS } from './token.ts';
 
 /** How to reach a node of `actorum serve`. */
 export type HttpAddress = {
@@ -30,18 +31,23 @@ export function readHttpAddress(
       'it takes the address of a node, such as http://127.0.0.1:7070',
     );
   }
-  const read = <T>(option: string, file: string | undefined, how: (file: string) => T): T | undefined => {
+  const read = <T>(option: string, file: string | undefined, parse: (text: string) => T): T | undefined => {
     try {
-      return file === undefined ? undefined : how(file);
+      return file === undefined ? undefined : parse(readFileSync(file, 'utf8'));
     } catch (error) {
       throw new UsageError(`${option} ${file}: ${(error as Error).message}`, 'pass a readable file');
     }
   };
-  const tokens = read('--token-file', tokenFile, readClientTokens) ?? [];
-  const [best] = tokens.toSorted((a, b) => RIGHTS.indexOf(b.rights) - RIGHTS.indexOf(a.rights));
   return {
     url: new URL(url).origin,
-    token: best?.text ?? process.env.ACTORUM_TOKEN,
-    ca: read('--tls-ca', tlsCa, (file) => readFileSync(file, 'utf8')),
+    token: read('--token-file', tokenFile, chooseToken) ?? process.env.ACTORUM_TOKEN,
+    ca: read('--tls-ca', tlsCa, toTrustAnchors),
   };
+}
+
+/** A command takes a file with nothing but its token, or a node's token file, whose strongest token it uses. */
+function chooseToken(file: string): string | undefined {
+  if (/^\S+$/.test(file.trim())) return file.trim();
+  const tokens = parseClientTokens(file);
+  return tokens.toSorted((a, b) => RIGHTS.indexOf(b.rights) - RIGHTS.indexOf(a.rights))[0]?.text;
 }

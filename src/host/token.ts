@@ -1,34 +1,42 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 
 export function newToken(): string {
   return randomBytes(32).toString('base64url');
 }
 
-/** What a token allows: reading, also writing, or also changing the members of the cluster. */
-export const RIGHTS = ['read', 'write', 'admin'] as const;
+/** What a token allows. Each permission includes those before it. */
+export const RIGHTS = ['metrics', 'read', 'write', 'admin'] as const;
 export type Rights = (typeof RIGHTS)[number];
 
 export type ClientToken = { readonly text: string; readonly rights: Rights };
 
+/** What scripts and templates write in place of a variable that is not set. */
+const PLACEHOLDER = /^(?:""|''|undefined|null|None|\$\{?[A-Z_]+\}?)$/;
+
 /**
- * Reads the tokens that clients of `actorum serve` may have: one a line, each followed by what it allows. Without such
- * a word, it allows everything. Empty lines and lines that start with # are ignored.
- * @throws Error when the file cannot be read, has no token, or has a line of another form
+ * Parses a token file. Each line has a token and its permission. Empty lines and lines that start with # are ignored.
+ * @throws Error if there is no token, or a line has another form. The message contains no token
  */
-export function readClientTokens(file: string): readonly ClientToken[] {
-  const tokens = readFileSync(file, 'utf8')
-    .split('\n')
-    .map((line) => line.trim())
-    .filter((line) => line !== '' && !line.startsWith('#'))
-    .map((line, index) => {
-      const [text = '', word = 'admin', ...more] = line.split(/\s+/);
-      const rights = RIGHTS.find((one) => one === word);
-      if (rights !== undefined && more.length === 0) return { text, rights };
-      throw new Error(`token ${index + 1} in ${file} must be followed by ${RIGHTS.join(', ')} or nothing`);
-    });
-  if (tokens.length === 0) throw new Error(`the token file ${file} is empty; write a secret into it`);
+export function parseClientTokens(file: string): readonly ClientToken[] {
+  const tokens = file.split('\n').flatMap((line, index) => {
+    const [text = '', word, ...more] = line.trim().split(/\s+/);
+    if (text === '' || text.startsWith('#')) return [];
+    if (isRights(text) || PLACEHOLDER.test(text))
+      throw new Error(`the token in line ${index + 1} is empty; check the variable that should contain it`);
+    if (isRights(word) && more.length === 0) return [{ text, rights: word }];
+    throw new Error(`line ${index + 1} must have a token and one permission of ${RIGHTS.join(', ')}`);
+  });
+  if (tokens.length === 0) throw new Error('it is empty; write a token and its permission into it');
   return tokens;
+}
+
+function isRights(word: string | undefined): word is Rights {
+  return RIGHTS.some((rights) => rights === word);
+}
+
+/** Identifies a token in the log: the first 8 hexadecimal digits of its SHA-256 hash. */
+export function fingerprintToken(token: string): string {
+  return digest(token).toString('hex', 0, 4);
 }
 
 /** Compares in constant time, so that the duration tells nothing about the token. */

@@ -80,3 +80,7 @@ export function hashMembers(members: readonly string[]): string {
 export function withRandomPart(id: string, number: number): string {
   return `${id}.${number.toString(36)}`;
 }
+
+export function hasRandomPart(id: string): boolean {
+  return id.includes('.');
+}

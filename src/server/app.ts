@@ -1,5 +1,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Server as TlsServer } from 'node:tls';
 import Fastify, {
   type FastifyError,
   type FastifyInstance,
@@ -13,12 +14,15 @@ import { NamedTimers, pollUntil } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { RICH_JSON } from '../protocol/rich-json.ts';
 import type { Timers } from '../runtime/ports.ts';
+import { constant, type Live } from '../util/live.ts';
+import { NO_CREDENTIALS, type NodeCredentials } from './credential-files.ts';
 import {
   type AccessOptions,
+  checkOwnCertificate,
   checkToken,
   createOriginCheck,
   createRateLimit,
-  findRights,
+  findToken,
 } from './http/access.ts';
 import { bindHook, type Hook } from './http/authorization.ts';
 import { callExecutor } from './http/executor-calls.ts';
@@ -30,7 +34,7 @@ import { addResource, type Backend, type OpenBackend, type RouteContext } from '
 import { readView } from './routes/actor-calls.ts';
 import { addBatchRoute } from './routes/batch-route.ts';
 import { addConsoleRoutes } from './routes/console-routes.ts';
-import { createMetrics } from './routes/metrics.ts';
+import { addCredentialMetrics, createMetrics } from './routes/metrics.ts';
 
 /** A node's HTTP server, which serves both the client API and the admin API. */
 
@@ -40,10 +44,8 @@ export type HttpOptions = {
   /** The port to listen on; 0 picks any free port. With null, the server does not listen, and serves only `handle`. */
   readonly port: number | null;
   readonly log: Logger;
-  /** The certificate and private key in PEM format; null for plain HTTP. */
-  readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | null;
-  /** The accepted bearer tokens, from `readClientTokens`; null if clients need no token. */
-  readonly tokens?: AccessOptions['tokens'];
+  /** The node's certificate and the accepted bearer tokens. Default: plain HTTP without tokens. */
+  readonly credentials?: Live<NodeCredentials>;
   /** Host names to accept in the `Host` header. IP addresses and names without a dot are always accepted. */
   readonly hosts?: readonly string[];
   /** The origins that may make cross-origin (CORS) requests to this node. */
@@ -70,20 +72,23 @@ export type HttpServer = {
  * @throws Error if it cannot listen on the given address
  */
 export async function openHttp(options: HttpOptions): Promise<HttpServer> {
-  const { host, port, log, tls = null, tokens = null, hosts = [], origins = [] } = options;
+  const { host, port, log, credentials = constant(NO_CREDENTIALS), hosts = [], origins = [] } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
   const backend = options.backend({ ...limits, timers });
-  const metrics = createMetrics(backend.addMetrics);
+  const metrics = createMetrics((registry) => {
+    backend.addMetrics(registry);
+    addCredentialMetrics(registry, credentials);
+  });
   const { hook = null } = options;
   const hasHook = () => hook !== null;
-  const access: AccessOptions = { tokens, hosts, origins, hasHook, host, certificate: tls?.cert ?? null };
+  const access: AccessOptions = { credentials, hosts, origins, hasHook, host };
   const checkOrigin = createOriginCheck(access);
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
   const requestLog = new RequestLog(log);
   const closing = new AbortController();
 
-  const app = createApp(limits, tls);
+  const app = createApp(limits, credentials);
   app.server.maxConnections = limits.connections;
   const openResponses = new OpenResponses(app.server, limits.unreadBytes);
   const admit = (request: FastifyRequest) => {
@@ -102,6 +107,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     // Node.js still dispatches buffered requests after their connection has closed.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
     admit(request);
+    if (request.url.startsWith('/ready')) checkOwnCertificate(access);
     if (request.headers.accept === RICH_JSON && backend.forwards?.())
       reply.header('actorum-forwarded', 'true');
     done();
@@ -139,9 +145,14 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     addConsoleRoutes(routes);
     backend.addRoutes(routes);
     addBatchRoute(routes, { admit, answered: metrics.answered });
-    addResource(routes, '/metrics', {
-      GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
-    });
+    addResource(
+      routes,
+      '/metrics',
+      {
+        GET: async (_request, reply) => reply.type(metrics.contentType).send(await metrics.text()),
+      },
+      { GET: 'metrics' },
+    );
   });
 
   const isOpen = () => (port === null ? !closing.signal.aborted : app.server.listening);
@@ -190,12 +201,15 @@ function createChecks(
   return {
     authorize: (request, rights) => checkToken(access, request, rights),
     authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
-    bindHook({ raw: request }) {
+    bindHook(request) {
       if (hook === null) return null;
-      const token = findRights(access, request);
-      return token === 'admin'
-        ? null
-        : bindHook(hook, token, { request, read: (type, id) => readView(actors, type, id) });
+      const token = findToken(access, request.raw)?.rights ?? null;
+      if (token === 'admin') return null;
+      if (token === 'metrics') {
+        checkToken(access, request, request.routeOptions?.url === '/metrics' ? 'metrics' : 'read');
+        return null;
+      }
+      return bindHook(hook, token, { request: request.raw, read: (type, id) => readView(actors, type, id) });
     },
   };
 }
@@ -262,7 +276,8 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 } as const;
 
-function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
+function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyInstance {
+  const { tls } = credentials.current;
   const server = {
     headersTimeout: limits.headersMs,
     connectionsCheckingInterval: Math.min(1_000, limits.headersMs),
@@ -285,10 +300,14 @@ function createApp(limits: Limits, tls: HttpOptions['tls']): FastifyInstance {
     },
   } as const;
   const app = (
-    tls === null || tls === undefined
+    tls === null
       ? Fastify({ ...options, http: server })
       : Fastify({ ...options, https: { ...server, ...tls } })
   ) as FastifyInstance;
+  credentials.changes.subscribe(() => {
+    const renewed = credentials.current.tls;
+    if (renewed !== null) (app.server as unknown as TlsServer).setSecureContext(renewed);
+  });
   // Accept any content type, because `curl -d` labels even JSON as form data. The handlers parse the JSON.
   app.removeAllContentTypeParsers();
   // Register the common content types as well as `*`, because Fastify caches parser lookups only for explicit types.

@@ -107,14 +107,14 @@ async function start(options: NodeOptions): Promise<EmbeddedNode> {
 }
 
 /** A node that was started by a build would fire real timers. This one opens no store and no port. */
-function createInertNode({ id, http, tls }: ServeOptions): EmbeddedNode {
+function createInertNode({ id, http, credentials }: ServeOptions): EmbeddedNode {
   const refuse = () => {
     throw new Error(
       'a node does not run during a build; render this route at request time. ' +
         "In Next.js, add: export const dynamic = 'force-dynamic'",
     );
   };
-  const url = `${tls === null ? 'http' : 'https'}://${formatHostAndPort(http)}`;
+  const url = `${credentials.current.tls === null ? 'http' : 'https'}://${formatHostAndPort(http)}`;
   return { ...bindCalls(refuse), id, url, stop: async () => {} };
 }
 

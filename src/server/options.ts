@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import * as v from 'valibot';
@@ -11,12 +10,12 @@ import { STOP_TIMEOUT_MS } from '../actors/owner/ports.ts';
 import { randomId } from '../host/entropy.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
-import { readClientTokens } from '../host/token.ts';
 import type { Machines } from '../protocol/machine-types.ts';
 import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
-import { formatHostAndPort, type HostAndPort, readHostAndPort, type Tls } from '../transport/sockets.ts';
+import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
+import { CredentialFiles } from './credential-files.ts';
 import type { Authorize } from './http/authorization.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
@@ -80,7 +79,7 @@ export type NodeOptions = {
   readonly etcd?: string | undefined;
   /**
    * The path of a CA certificate in PEM format. etcd clients must present a certificate signed by it, and may then read
-   * and write all keys. Requires `tls`. Default: `tls.ca`, unless there is a `tokenFile`.
+   * and write all keys. An etcd port with `tls` requires it.
    */
   readonly etcdClientCa?: string | undefined;
   /**
@@ -92,7 +91,7 @@ export type NodeOptions = {
   readonly clusterName?: string | undefined;
   /** Paths of PEM files: this node's certificate, its private key, and the CA that signed all node certificates. */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined;
-  /** The path of a file of client tokens. Each line has a token followed by its rights: `read`, `write` or `admin`. */
+  /** The path of a file of client tokens. Each line has a token followed by `metrics`, `read`, `write` or `admin`. */
   readonly tokenFile?: string | undefined;
   /**
    * The origins that may make cross-origin (CORS) requests to this node, such as `https://app.example.com`. `*` allows
@@ -296,7 +295,6 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       `it must be below ${formatOption('electionTimeoutMs')}, which is ${electionTimeoutMs}`,
     );
   }
-  const read = createFileReader(formatOption);
   const postgres = checkPostgres(given, formatOption);
   const members = checkMembers(given, formatOption);
   const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
@@ -306,21 +304,6 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   const usual = formatHostAndPort({ ...http, port: hasAnyPort ? 0 : http.port + 1 });
   const listen = given.listen ?? given.cluster?.[id] ?? usual;
   const isOpen = checkExposure(given, listen, formatOption);
-  const pem = (part: 'cert' | 'key' | 'ca') =>
-    read(`tls.${part}`, given.tls?.[part] ?? '', part === 'ca' ? readCertificates : readText);
-  const tls = given.tls === undefined ? null : { cert: pem('cert'), key: pem('key'), ca: pem('ca') };
-  const tokens = given.tokenFile === undefined ? null : read('tokenFile', given.tokenFile, readClientTokens);
-  // Without TLS, peers authenticate with the admin tokens. With TLS, they use their certificates.
-  const secrets =
-    tokens === null || tls !== null
-      ? null
-      : tokens.filter(({ rights }) => rights === 'admin').map((token) => token.text);
-  if (secrets?.length === 0 && (given.join !== undefined || Object.keys(members).length > 1)) {
-    throw new UsageError(
-      `${formatOption('tokenFile')} ${given.tokenFile} has no admin token, which nodes without TLS need to connect`,
-      'add the same line "TOKEN admin" on all nodes',
-    );
-  }
   return {
     formatOption,
     id,
@@ -337,17 +320,14 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     maxPromises: given.maxPromises,
     onError: given.onError,
     http,
-    /** The address and the certificates of the etcd port; null without one. */
-    etcd: checkEtcd(given, tls, formatOption),
+    /** The address of the etcd port; null without one. */
+    etcd: checkEtcd(given, formatOption),
     listen,
     /** Whether the node may fall back to any free port if the `listen` port is in use. */
     isAnyPort: listen === usual && isLoopback(given.http),
     clusterName: given.clusterName,
-    tls,
-    tokens,
+    credentials: readCredentials(given, formatOption),
     access: normalizeAccess(given),
-    /** The shared secrets that peers may authenticate with. Null if peers use certificates or do not authenticate. */
-    secrets,
     isOpen,
     rateLimit: given.rateLimit,
     logLevel: given.logLevel,
@@ -366,28 +346,24 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   };
 }
 
-/** Returns a function that reads the file of an option, and turns a failure into a `UsageError`. */
-function createFileReader(formatOption: FormatOption) {
-  return <T>(field: Parameters<FormatOption>[0], path: string, how: (path: string) => T): T => {
-    try {
-      return how(path);
-    } catch (error) {
-      throw new UsageError(
-        `${formatOption(field)} ${path}: ${(error as Error).message}`,
-        'see docs/deploy.md for the expected file',
-      );
-    }
-  };
+function readCredentials(given: Fields, formatOption: FormatOption): CredentialFiles {
+  const { tls, etcdClientCa, tokenFile, cluster = {} } = given;
+  const hasPeers = given.join !== undefined || Object.keys(cluster).length > 1;
+  return new CredentialFiles({
+    paths: { 'tls.cert': tls?.cert, 'tls.key': tls?.key, 'tls.ca': tls?.ca, etcdClientCa, tokenFile },
+    needsAdminToken: hasPeers && tls === undefined,
+    formatOption,
+  });
 }
 
 /**
  * Returns the settings of the etcd port, or null without one.
  * @throws UsageError if the store is not Raft, or the port would be less protected than the HTTP port
  */
-function checkEtcd(given: Fields, tls: Tls | null, formatOption: FormatOption) {
-  const { etcd, etcdClientCa } = given;
+function checkEtcd(given: Fields, formatOption: FormatOption) {
+  const { etcd, etcdClientCa, tls } = given;
   const [port, clientCa] = [formatOption('etcd'), formatOption('etcdClientCa')];
-  if (etcdClientCa !== undefined && (etcd === undefined || tls === null))
+  if (etcdClientCa !== undefined && (etcd === undefined || tls === undefined))
     throw new UsageError(
       `${clientCa} needs ${port} and ${formatOption('tls.cert')}`,
       'add them, or leave it out',
@@ -405,15 +381,13 @@ function checkEtcd(given: Fields, tls: Tls | null, formatOption: FormatOption) {
       `authenticate them with client certificates, with TLS and ${clientCa} (docs/etcd.md)`,
     );
   }
-  const ca = etcdClientCa && createFileReader(formatOption)('etcdClientCa', etcdClientCa, readCertificates);
-  return { ...(readHostAndPort(etcd) as HostAndPort), tls: tls && { ...tls, ca: ca ?? tls.ca } };
-}
-
-/** With an empty CA file, Node.js would trust all public CAs. */
-function readCertificates(path: string): string {
-  const text = readText(path);
-  if (!text.includes('CERTIFICATE-----')) throw new Error('it contains no certificate in PEM format');
-  return text;
+  if (tls !== undefined && etcdClientCa === undefined) {
+    throw new UsageError(
+      `${port} with TLS needs ${clientCa}`,
+      `name a CA that signs only etcd's clients; a certificate signed by ${formatOption('tls.ca')} also admits its holder as a node`,
+    );
+  }
+  return readHostAndPort(etcd) as HostAndPort;
 }
 
 /** Normalizes the access options for `openHttp`. */
@@ -582,8 +556,6 @@ function checkMembers(
     `start this node with one of its names as ${formatOption('id')}: ${Object.keys(cluster).join(', ')}`,
   );
 }
-
-const readText = (path: string) => readFileSync(path, 'utf8');
 
 function isRecord(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -19,7 +19,9 @@ import { StepStreams } from '../stores/postgres/streams.ts';
 import { type Topology, Worker } from '../stores/postgres/worker.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
+import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
+import { listAdminTokens } from './credential-files.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
 import { addActorRoutes } from './routes/actor-routes.ts';
@@ -205,17 +207,20 @@ async function awaitDatabase(
  * authenticate with `secret`, which is stored in the database.
  */
 function openTransport(
-  { listen, tls, secrets, postgres, formatOption }: ServeOptions,
+  { listen, credentials, postgres, formatOption }: ServeOptions,
   secret: string,
   options: Omit<TcpOptions, 'listen' | 'peers' | 'tls'>,
 ): ReturnType<typeof openTcp> {
-  const credentials = tls ?? { secrets: secrets?.length ? secrets : [secret] };
+  const tls = derive(credentials, (current) => {
+    const secrets = listAdminTokens(current.tokens);
+    return current.tls ?? { secrets: secrets.length > 0 ? secrets : [secret] };
+  });
   return openTcp({
     ...options,
     listen,
     address: postgres?.advertise,
     peers: {},
-    tls: credentials,
+    tls,
     gossips: false,
   }).catch((error: Error) => {
     throw new UsageError(`${formatOption('listen')} ${listen}: ${error.message}`, 'choose another address');

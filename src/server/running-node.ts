@@ -51,11 +51,11 @@ export function openInterface(
   code: UserCode,
   log: Logger,
 ): Promise<HttpServer> {
-  const { http, tls, tokens, rateLimit, formatOption } = options;
+  const { http, credentials, rateLimit, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };
   const { authorize, ...access } = options.access;
   const hook = authorize === undefined ? code.hook : createHook(authorize, code.types.codec);
-  return openHttp({ backend, ...http, log, tls, tokens, ...access, hook, limits }).catch((error: Error) => {
+  return openHttp({ backend, ...http, log, credentials, ...access, hook, limits }).catch((error: Error) => {
     throw new UsageError(
       `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
       'choose another address',

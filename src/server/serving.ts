@@ -1,16 +1,18 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { filter, merge, take } from 'rxjs';
+import { filter, map, merge, type Observable, Subject, take } from 'rxjs';
 import { afterThisTurn, sleepActive } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import type { ClusterFormat } from '../protocol/format.ts';
-import { hashMembers } from '../replica/cluster-identity.ts';
+import type { Notice } from '../protocol/notice.ts';
+import { hashMembers, hasRandomPart } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { reserveOf } from '../storage/files/disk-space.ts';
 import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import { checkDirectory } from '../stores/conflict/directory.ts';
+import type { Transport } from '../stores/raft/admin/changes.ts';
 import { httpTransport } from '../stores/raft/admin/http-transport.ts';
 import { fetchInvitation, joinCluster, NoAnswer } from '../stores/raft/joining.ts';
 import { NetworkNode } from '../stores/raft/network-node.ts';
@@ -18,8 +20,10 @@ import type { Invitation } from '../stores/raft/served-node.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
 import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
+import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
 import { conflictBackend } from './conflict-backend.ts';
+import { listAdminTokens, selectPeerCredentials } from './credential-files.ts';
 import type { EtcdServer } from './etcd/index.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
@@ -49,7 +53,15 @@ export async function serve(options: ServeOptions, code: UserCode, log: Logger):
   if (serving === null) return null;
   const { close } = serving;
   const failures = merge(serving.failures, code.executor.failures);
-  return { ...serving, failures, close: () => close().finally(code.close) };
+  const reloads = options.credentials.hasFiles ? options.credentials.watch(log) : null;
+  return {
+    ...serving,
+    failures,
+    close() {
+      reloads?.unsubscribe();
+      return close().finally(code.close);
+    },
+  };
 }
 
 async function serveStore(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
@@ -74,12 +86,12 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     refusesAtOnce: true,
   });
   if (storage === null) return null;
-  const { id, members, joinUrl, tls, tokens, settings, formatOption } = options;
-  const access = { token: tokens?.find(({ rights }) => rights === 'admin')?.text, ca: tls?.ca };
+  const { id, members, joinUrl, settings, formatOption } = options;
   // To join a cluster, a node needs an invitation: the cluster's name and peer addresses. Only a new node fetches
   // one, because a restarted node has it on disk.
   const isNew = storage.identity === null;
-  const invitation = joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, access, formatOption);
+  const invitation =
+    joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, readJoinAccess(options), formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
   const voters =
     storage.identity?.cluster ?? (joins ? foundersWith(id, invitation) : listMemberNames(members, id));
@@ -96,6 +108,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
 
   let node: NetworkNode | null = null;
+  const strangers = new Subject<Notice['stranger']>();
   const transport = await openTransport(
     options,
     { ...invitation?.addresses, ...members },
@@ -103,6 +116,8 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       id,
       cluster: clusterName,
       onMessages: (lines, from) => node?.receive(lines, from),
+      getClusterId: () => (node !== null && hasRandomPart(node.clusterId) ? node.clusterId : undefined),
+      onStranger: (from, cluster) => strangers.next({ from, cluster }),
       isMember: (name) => node?.needs(name) ?? isNew,
       format: storage.format,
       listMembers: () => node?.listLedMembers() ?? null,
@@ -126,12 +141,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   });
   node = running;
   if (joinUrl === null && running.status().lastIndex === 0) explainWaiting(options, voters, log);
-  running.leaderChanges.subscribe(({ leader, term }) => {
-    const who =
-      leader === id ? 'this node is the leader' : leader === null ? 'no known leader' : `${leader} leads`;
-    log.info(`${who}, term ${term}`);
-  });
-  running.notices.subscribe((notice) => logNotice(log, notice));
+  logEvents(running, log);
   const stopping = new AbortController();
   const stop = async () => {
     stopping.abort();
@@ -150,7 +160,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     );
   }
   if (joinUrl === null && others.length === 0 && voters.length === 1)
-    await guardFounder(running, options, log);
+    await guardFounder(running, strangers, options, log);
   if (running.failure !== null) {
     log.error(running.failure);
     await stop();
@@ -161,7 +171,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     throw error;
   });
   if (joinUrl !== null && !running.status().membership.voters.includes(id))
-    joinInBackground(running, { url: joinUrl, ...access }, options, log, stopping.signal);
+    joinInBackground(running, joinUrl, options, log, stopping.signal);
   return {
     ...httpServer,
     id,
@@ -176,6 +186,19 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       await stop();
     },
   };
+}
+
+function logEvents(node: NetworkNode, log: Logger): void {
+  node.leaderChanges.subscribe(({ leader, term }) => {
+    const who =
+      leader === node.id
+        ? 'this node is the leader'
+        : leader === null
+          ? 'no known leader'
+          : `${leader} leads`;
+    log.info(`${who}, term ${term}`);
+  });
+  node.notices.subscribe((notice) => logNotice(log, notice));
 }
 
 /** Opens the HTTP port, and the etcd port if the options name one. `close` closes both. */
@@ -195,38 +218,53 @@ async function openRaftPorts(
 }
 
 async function openEtcdPort(
-  { etcd, rateLimit, formatOption }: ServeOptions,
+  { etcd, credentials, rateLimit, formatOption }: ServeOptions,
   node: NetworkNode,
   log: Logger,
 ): Promise<EtcdServer | null> {
   if (etcd === null) return null;
   const { openEtcd } = await import('./etcd/index.ts');
-  const server = await openEtcd(node, { ...etcd, log, limits: { requestsPerSecond: rateLimit } }).catch(
-    (error: Error) => {
-      throw new UsageError(
-        `${formatOption('etcd')} ${formatHostAndPort(etcd)}: ${error.message}`,
-        'choose another address',
-      );
-    },
-  );
+  const server = await openEtcd(node, {
+    ...etcd,
+    credentials,
+    log,
+    limits: { requestsPerSecond: rateLimit },
+  }).catch((error: Error) => {
+    throw new UsageError(
+      `${formatOption('etcd')} ${formatHostAndPort(etcd)}: ${error.message}`,
+      'choose another address',
+    );
+  });
   node.announceEtcd(server.url);
   log.info(`serving etcd's protocol at ${server.url}`);
   return server;
 }
 
+function readJoinAccess({ credentials }: ServeOptions): Omit<HttpAddress, 'url'> {
+  const { tls, tokens } = credentials.current;
+  return { token: listAdminTokens(tokens)[0], ca: tls?.ca };
+}
+
 /** Asks the cluster to add this node. The node serves HTTP meanwhile. */
 function joinInBackground(
   running: NetworkNode,
-  address: HttpAddress,
-  { id, formatOption }: ServeOptions,
+  url: string,
+  options: ServeOptions,
   log: Logger,
   signal: AbortSignal,
 ): void {
+  const { id, formatOption } = options;
   const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal };
-  joinCluster(address.url, httpTransport(address), joining).then(
+  // Catching up can take longer than a token lasts.
+  const connect = () => httpTransport({ url, ...readJoinAccess(options) });
+  const transport: Transport = {
+    ...connect(),
+    request: (to, body) => connect().request(to, body),
+  };
+  joinCluster(url, transport, joining).then(
     () => log.info('this node is a member of the cluster'),
     (error: Error) => {
-      const text = `${formatOption('join')} ${address.url}: ${error.message}`;
+      const text = `${formatOption('join')} ${url}: ${error.message}`;
       if (signal.aborted) return;
       // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
       if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
@@ -275,10 +313,11 @@ async function serveConflictStore(
   const label = { mode: settings.mode, clusterName: options.clusterName };
   // The name includes the mode, so that the transport rejects peers that are configured differently.
   const clusterName = `${options.clusterName} (lww-kv in mode ${settings.mode})`;
-  const connect = (onMessages: TransportOptions['onMessages']) =>
+  const connect = (clusterId: string | null, onMessages: TransportOptions['onMessages']) =>
     openTransport(options, members, {
       id,
       cluster: clusterName,
+      getClusterId: () => clusterId ?? undefined,
       onMessages,
       onWarning() {},
       onAddresses() {},
@@ -304,6 +343,7 @@ async function serveConflictStore(
     id,
     cluster: clusterName,
     onMessages: (lines, from) => node?.receive(lines, from),
+    getClusterId: () => node?.clusterId ?? undefined,
     isMember: (name) => node?.nodes.includes(name) ?? true,
     format: storage.format,
     listMembers: () => (node?.obstacle === null ? node.nodes : null),
@@ -376,6 +416,7 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
+    getClusterId: () => undefined,
     onMessages() {},
     onWarning: log.warn,
   });
@@ -399,16 +440,18 @@ function hasInitialMembers(node: NetworkNode): boolean {
  */
 async function guardFounder(
   node: NetworkNode,
+  refused: Observable<Notice['stranger']>,
   { id, dataDir, isManualInit, formatOption }: ServeOptions,
   log: Logger,
 ): Promise<void> {
-  node.notices.subscribe(({ stranger }) => {
+  merge(refused, node.notices.pipe(map(({ stranger }) => stranger))).subscribe((stranger) => {
     if (stranger?.cluster.split('.')[0] !== hashMembers([id]) || !hasInitialMembers(node)) return;
     const text =
       `${id} has started a second cluster: ${stranger.from} belongs to an earlier cluster bootstrapped by a node named ${id}. To return ` +
       `to that cluster, move ${dataDir} away, and start ${id} with ${formatOption('join')}; it lacks all writes in that directory. To keep ` +
       'the new cluster, stop the nodes of the other one, and start this node again';
-    afterThisTurn(() => node.replica.halt(text));
+    saveInvitation(dataDir, node.invitation(), log.warn);
+    afterThisTurn(() => node.failure === null && node.replica.halt(text));
   });
   const hasGrown = () => !isManualInit && node.status().membership.voters.length > 1;
   node.applied
@@ -419,10 +462,9 @@ async function guardFounder(
           `add ${formatOption('manualInit')} to its options`,
       ),
     );
-  // If a single-node cluster has saved peer addresses, those peers probably belong to another cluster, and made the
-  // check above halt this node in an earlier run. Give them time to connect again before serving clients.
-  if (hasInitialMembers(node) && Object.keys(readSavedInvitation(dataDir)?.addresses ?? {}).length > 0)
-    await sleepActive(LISTENING_MS);
+  // If a single-node cluster has saved addresses, the check above has probably halted this node in an earlier run. Give
+  // the other cluster time to connect again before serving clients.
+  if (hasInitialMembers(node) && readSavedInvitation(dataDir) !== null) await sleepActive(LISTENING_MS);
 }
 
 /** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
@@ -446,19 +488,12 @@ function isMember(node: NetworkNode): boolean {
  * @throws UsageError if the node cannot listen on its peer address
  */
 async function openTransport(
-  { dataDir, listen, isAnyPort, members, tls, secrets, formatOption }: ServeOptions,
+  { dataDir, listen, isAnyPort, members, credentials, formatOption }: ServeOptions,
   peers: Addresses,
-  options: TransportOptions & Pick<TcpOptions, 'onAddresses' | 'format' | 'listMembers'>,
+  options: Omit<TcpOptions, 'listen' | 'peers' | 'tls'>,
 ): Promise<PeerTransport> {
-  const file = join(dataDir, FILE);
-  const onAddresses = (addresses: Addresses) => {
-    try {
-      writeFileSync(`${file}.new`, JSON.stringify({ cluster: options.cluster, addresses }), { mode: 0o600 });
-      renameSync(`${file}.new`, file);
-    } catch (error) {
-      options.onWarning(`could not save the peer addresses: ${(error as Error).message}`);
-    }
-  };
+  const onAddresses = (addresses: Addresses) =>
+    saveInvitation(dataDir, { cluster: options.cluster, addresses }, options.onWarning);
   const known = { ...readSavedInvitation(dataDir)?.addresses, ...peers };
   const address = Object.hasOwn(members, options.id) ? members[options.id] : undefined;
   const open = (listenAddress: string) =>
@@ -467,7 +502,7 @@ async function openTransport(
       ...options,
       listen: listenAddress,
       address,
-      tls: secrets === null ? tls : { secrets },
+      tls: derive(credentials, selectPeerCredentials),
       peers: known,
     });
   try {
@@ -480,6 +515,16 @@ async function openTransport(
       `${formatOption('listen')} ${listen}: ${(error as Error).message}`,
       'choose another address',
     );
+  }
+}
+
+function saveInvitation(dataDir: string, invitation: Invitation, warn: (text: string) => void): void {
+  const file = join(dataDir, FILE);
+  try {
+    writeFileSync(`${file}.new`, JSON.stringify(invitation), { mode: 0o600 });
+    renameSync(`${file}.new`, file);
+  } catch (error) {
+    warn(`could not save the peer addresses: ${(error as Error).message}`);
   }
 }
 

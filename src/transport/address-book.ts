@@ -34,6 +34,11 @@ export class AddressBook {
     this.#entries.delete(node);
   }
 
+  /** Keeps the addresses of the other nodes only as hints, which replace no address and give way to any dated one. */
+  clearDates(): void {
+    for (const [node, address] of Object.entries(this.others)) this.#entries.set(node, { address, since: 0 });
+  }
+
   /** The addresses of the other nodes. */
   get others(): Addresses {
     const others = [...this.#entries].filter(([node]) => node !== this.#id);

@@ -12,7 +12,7 @@ import type { Message } from './peer-transport.ts';
  *     greeting {…}    the handshake: the first line of both ends; see handshake.ts
  *     refused "…"     the last line, with the reason
  *     format N        the following messages may have this format; see format-agreement.ts
- *     addresses {…}   addresses that the other node may not know
+ *     addresses {…}   the sender's cluster id and the addresses that it knows; once a second, and on a change
  *     alive           at each tick,
  *     receiving       or this while the end of a message is missing
  *

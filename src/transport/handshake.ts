@@ -1,5 +1,4 @@
 import * as v from 'valibot';
-import type { DatedAddresses } from './address-book.ts';
 
 const ADDRESSES = v.record(v.string(), v.object({ address: v.string(), since: v.number() }));
 const FORMAT_NUMBER = v.pipe(v.number(), v.integer());
@@ -10,6 +9,8 @@ const HANDSHAKE = v.object({
   /** The newest format that it supports. */
   newestFormat: FORMAT_NUMBER,
   cluster: v.string(),
+  /** The cluster's random id. A node without data lacks it until it has met its cluster. */
+  clusterId: v.optional(v.string()),
   from: v.string(),
   /** The node that should be at the other end. */
   to: v.string(),
@@ -30,8 +31,13 @@ export function readHandshake(value: unknown): Handshake | string {
   return result.success ? result.output : 'its handshake is malformed';
 }
 
-/** @returns null if the value contains no addresses */
-export function readAddresses(value: unknown): DatedAddresses | null {
-  const result = v.safeParse(ADDRESSES, value);
+const ANNOUNCEMENT = v.pick(HANDSHAKE, ['clusterId', 'addresses']);
+
+/** The part of a handshake that can change while the connection is open. */
+export type Announcement = v.InferOutput<typeof ANNOUNCEMENT>;
+
+/** @returns null if the value is malformed */
+export function readAnnouncement(value: unknown): Announcement | null {
+  const result = v.safeParse(ANNOUNCEMENT, value);
   return result.success ? result.output : null;
 }

@@ -1,6 +1,7 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import type { ClusterFormat } from '../protocol/format.ts';
+import type { Live } from '../util/live.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import type { Lane } from './handshake.ts';
 import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
@@ -12,7 +13,7 @@ export const REFUSED = 'it refused: ';
 /** What a link needs of the transport. */
 export type LinkHost = {
   readonly timers: NamedTimers;
-  readonly tls: Credentials;
+  readonly tls: Live<Credentials>;
   readonly format: ClusterFormat;
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
@@ -20,7 +21,6 @@ export type LinkHost = {
   sendHandshake(connection: Connection, to: string, lane: Lane): void;
   /** Takes the answer to the handshake. Returns why the connection cannot be used, or null. */
   accept(value: unknown, from: string): string | null;
-  onWord(word: string, value: unknown): void;
   /** Messages were dropped. */
   onDropped(count: number): void;
   onUp(): void;
@@ -159,7 +159,7 @@ export class Link {
 
   /** What a connection that is closed before the handshake can mean. */
   get #noAnswer(): string {
-    const { tls } = this.#host;
+    const tls = this.#host.tls.current;
     const lack = tls !== null && 'secrets' in tls ? 'it has no --token-file' : 'it does not use TLS';
     const difference = tls === null ? 'it uses TLS or a --token-file, and this node does not' : lack;
     return `it closes the connection at once: perhaps ${difference}`;
@@ -169,9 +169,7 @@ export class Link {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
       this.#reason = REFUSED + (typeof value === 'string' ? value : 'it gave no reason');
-    } else if (this.#state !== 'handshake') {
-      this.#host.onWord(word, value);
-    } else {
+    } else if (this.#state === 'handshake') {
       this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it answered with ${word}`;
       if (this.#reason === null) this.#opened(connection);
       else connection.drop(this.#reason);
@@ -195,7 +193,7 @@ export class Link {
     const isUnanswered = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
     const why = this.#reason ?? (isUnanswered ? this.#noAnswer : reason);
     this.#host.onDown(
-      why === null ? null : explain(why, this.#host.tls),
+      why === null ? null : explain(why, this.#host.tls.current),
       this.#reason !== null || isLasting(why),
     );
     this.#forget();

@@ -20,6 +20,15 @@ export type PeerState = {
   readonly silentMs: number | null;
 };
 
+/** Ends the reason with which a node refuses one that has another cluster id. */
+export const FOREIGN =
+  'belongs to another cluster: correct its addresses, or, if one cluster has replaced the other, start the old nodes with empty data directories';
+
+/** Whether a node of another cluster answers at this peer's address. */
+export function isForeign({ refusal }: PeerState): boolean {
+  return refusal?.endsWith(FOREIGN) === true;
+}
+
 /** Addresses of nodes (`host:port`) by their names. */
 export type Addresses = { readonly [node: string]: string };
 

@@ -1,12 +1,18 @@
+import { constants } from 'node:crypto';
 import { connect, createServer, type Socket } from 'node:net';
 import {
   type ConnectionOptions,
   connect as connectTls,
   createServer as createTlsServer,
+  type DetailedPeerCertificate,
   type TLSSocket,
   type TlsOptions,
+  type Server as TlsServer,
 } from 'node:tls';
+import { splitCertificates } from '../host/certificates.ts';
+import { NamedTimers, wallMs } from '../host/clock.ts';
 import { deriveKey } from '../host/token.ts';
+import type { Live } from '../util/live.ts';
 
 /** TCP connections between nodes, with or without TLS. */
 
@@ -21,6 +27,8 @@ export type HostAndPort = { readonly host: string; readonly port: number };
 /** More connections than any cluster needs, and few enough for the operating system. */
 const MAX_CONNECTIONS = 1024;
 const HANDSHAKE_MS = 5000;
+/** The wall clock can jump, so a connection compares it with its certificate's expiry at least this often. */
+const EXPIRY_CHECK_MS = 30_000;
 
 /** @returns null unless the text is a host and a port, such as `10.0.0.1:7001` or `[::1]:7001` */
 export function readHostAndPort(text: string): HostAndPort | null {
@@ -41,13 +49,75 @@ export function formatHostAndPort({ host, port }: HostAndPort): string {
  */
 export function openSocket(
   address: HostAndPort,
-  tls: Credentials,
+  credentials: Live<Credentials>,
   failures: number,
   onOpen: () => void,
 ): Socket {
+  const tls = credentials.current;
   if (tls === null) return connect({ ...address }, onOpen);
   const proof = 'secrets' in tls ? offerKey(tls, failures) : ({ ...tls, minVersion: 'TLSv1.3' } as const);
-  return connectTls({ ...address, ...proof, checkServerIdentity: () => undefined }, onOpen);
+  const socket = connectTls({ ...address, ...proof, checkServerIdentity: () => undefined }, onOpen);
+  closeWhenDistrusted(socket, credentials);
+  return socket.once('secureConnect', () => closeAtExpiry(socket));
+}
+
+/**
+ * Creates a TLS server that authenticates its clients with the current credentials. TLS checks a client only during the
+ * handshake, so the server closes each connection whose credentials may no longer be valid.
+ */
+export function createMutualTlsServer<T extends Tls | SharedKeys>(
+  credentials: Live<T>,
+  toOptions: (current: T) => TlsOptions,
+): TlsServer {
+  // A resumed session would skip the check of the certificate.
+  const buildOptions = () => ({
+    ...toOptions(credentials.current),
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  });
+  const server = createTlsServer(buildOptions());
+  // `setSecureContext` resets every option that it is not given, including `ca`.
+  const renewals = credentials.changes.subscribe(() => server.setSecureContext(buildOptions()));
+  server.on('connection', (socket: Socket) => closeWhenDistrusted(socket, credentials));
+  server.on('secureConnection', closeAtExpiry);
+  return server.once('close', () => renewals.unsubscribe());
+}
+
+/** Closes a new connection when any CA or secret that is trusted now gets removed. A valid peer connects again. */
+function closeWhenDistrusted(socket: Socket, credentials: Live<Credentials>): void {
+  const initial = credentials.current;
+  const changes = credentials.changes.subscribe(() => {
+    const trusted = listTrusted(credentials.current);
+    if (listTrusted(initial).some((one) => !trusted.includes(one))) socket.destroy();
+  });
+  socket.once('close', () => changes.unsubscribe());
+}
+
+function listTrusted(tls: Credentials): readonly string[] {
+  if (tls === null) return [];
+  return 'secrets' in tls ? tls.secrets : splitCertificates(tls.ca);
+}
+
+/** Closes a connection when a certificate in the chain of its other end expires. */
+function closeAtExpiry(socket: TLSSocket): void {
+  if (!socket.authorized || socket.destroyed) return;
+  const chain = new Set<DetailedPeerCertificate>();
+  // A root is its own issuer.
+  for (
+    let one = socket.getPeerCertificate(true);
+    one?.valid_to && !chain.has(one);
+    one = one.issuerCertificate
+  )
+    chain.add(one);
+  // An issuer that has expired already is not part of the path that OpenSSL has verified.
+  const ends = [...chain].map((one) => Date.parse(one.valid_to));
+  const expiryMs = Math.min(...ends.filter((endMs, depth) => depth === 0 || endMs > wallMs()));
+  const timers = new NamedTimers();
+  const check = () => {
+    if (wallMs() >= expiryMs) socket.destroy();
+    else timers.set('expiry', Math.min(expiryMs - wallMs(), EXPIRY_CHECK_MS), check);
+  };
+  socket.once('close', () => timers.clearAll());
+  check();
 }
 
 export type Listener = {
@@ -66,16 +136,17 @@ export type Listener = {
  */
 export async function listen(
   address: HostAndPort,
-  tls: Credentials,
+  credentials: Live<Credentials>,
   onSocket: (socket: Socket, fault: string | null) => void,
   onFailure: (host: string, reason: string) => void,
 ): Promise<Listener> {
+  const tls = credentials.current;
   const sockets = new Set<Socket>();
   // Node itself would close a connection without a valid certificate, and tell neither side why.
   const server =
     tls === null
       ? createServer((socket) => onSocket(socket, null))
-      : createTlsServer(serverOptions(tls), (socket) =>
+      : createPeerServer(credentials as Live<Tls | SharedKeys>).on('secureConnection', (socket) =>
           onSocket(socket, 'secrets' in tls ? null : faultOf(socket)),
         );
   server.maxConnections = MAX_CONNECTIONS;
@@ -111,15 +182,18 @@ function faultOf(socket: TLSSocket): string | null {
   return `the certificate of ${hostOf(socket)} ${CERTIFICATE_FAULTS[code] ?? `is not valid (${code})`}`;
 }
 
-function serverOptions(tls: Tls | SharedKeys) {
-  if ('secrets' in tls) return { ...acceptKeys(tls), handshakeTimeout: HANDSHAKE_MS };
-  return {
-    ...tls,
-    minVersion: 'TLSv1.3',
-    requestCert: true,
-    rejectUnauthorized: false,
-    handshakeTimeout: HANDSHAKE_MS,
-  } as const;
+function createPeerServer(credentials: Live<Tls | SharedKeys>): TlsServer {
+  return createMutualTlsServer(credentials, (tls) => {
+    if ('secrets' in tls)
+      return { ...acceptKeys(credentials as Live<SharedKeys>), handshakeTimeout: HANDSHAKE_MS };
+    return {
+      ...tls,
+      minVersion: 'TLSv1.3',
+      requestCert: true,
+      rejectUnauthorized: false,
+      handshakeTimeout: HANDSHAKE_MS,
+    };
+  });
 }
 
 /** The other end of a connection, without the port, which differs each time. */
@@ -191,12 +265,12 @@ function offerKey({ secrets }: SharedKeys, failures: number): ConnectionOptions 
   return { ...SUITE, pskCallback: () => (secret === undefined ? null : keyOf(secret)) };
 }
 
-/** The options of a server that accepts each of the secrets. */
-function acceptKeys({ secrets }: SharedKeys): TlsOptions {
-  const keys = secrets.map(keyOf);
+/** The options of a server that accepts each of the current secrets. */
+function acceptKeys(keys: Live<SharedKeys>): TlsOptions {
   return {
     ...SUITE,
-    pskCallback: (_, offered) => keys.find(({ identity }) => identity === offered)?.psk ?? null,
+    pskCallback: (_, offered) =>
+      keys.current.secrets.map(keyOf).find(({ identity }) => identity === offered)?.psk ?? null,
   };
 }
 

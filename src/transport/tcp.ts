@@ -3,10 +3,12 @@ import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import { ClusterFormat } from '../protocol/format.ts';
 import { isCount } from '../protocol/values.ts';
+import type { Live } from '../util/live.ts';
 import { AddressBook } from './address-book.ts';
+import { AddressExchange, type ExchangeOptions } from './address-exchange.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import { FormatAgreement } from './format-agreement.ts';
-import { type Handshake, type Lane, readAddresses, readHandshake } from './handshake.ts';
+import { type Handshake, type Lane, readAnnouncement, readHandshake } from './handshake.ts';
 import { Link, REFUSED } from './link.ts';
 import {
   type Addresses,
@@ -24,34 +26,33 @@ import { rarely } from './warnings.ts';
  * Large messages have a second connection, so that heartbeats do not wait for them.
  */
 
-export type TcpOptions = TransportOptions & {
-  /** The host and port where this node accepts connections. Port 0 takes any free port. */
-  readonly listen: string;
-  /** Where others reach this node, if that is not `listen`. */
-  readonly address?: string | undefined;
-  /** The addresses of other nodes. */
-  readonly peers: Addresses;
-  readonly tls: Credentials;
-  /** Called with the addresses of all other nodes when one changes. A node that keeps them finds the others again. */
-  readonly onAddresses?: (addresses: Addresses) => void;
-  /** Whether nodes tell each other the addresses of third ones; true by default. */
-  readonly gossips?: boolean;
-  /** The format of the node's messages. The transport raises it when a peer has a newer one. Default: the oldest. */
-  readonly format?: ClusterFormat;
-  /**
-   * The members of the cluster; null while this node's list may be out of date. The transport raises the format when
-   * all of them support a newer one.
-   */
-  readonly listMembers?: () => readonly string[] | null;
-};
+export type TcpOptions = TransportOptions &
+  ExchangeOptions & {
+    /** The host and port where this node accepts connections. Port 0 takes any free port. */
+    readonly listen: string;
+    /** Where others reach this node, if that is not `listen`. */
+    readonly address?: string | undefined;
+    /** The addresses of other nodes. */
+    readonly peers: Addresses;
+    readonly tls: Live<Credentials>;
+    /** Called with the addresses of all other nodes when one changes. A node that keeps them finds the others again. */
+    readonly onAddresses?: (addresses: Addresses) => void;
+    /** The format of the node's messages. The transport raises it when a peer has a newer one. Default: the oldest. */
+    readonly format?: ClusterFormat;
+    /**
+     * The members of the cluster; null while this node's list may be out of date. The transport raises the format when
+     * all of them support a newer one.
+     */
+    readonly listMembers?: () => readonly string[] | null;
+  };
 
 export type TcpTransport = PeerTransport & {
   /** Connects to these nodes, and forgets all others that have no connection to this one. For names that are used once. */
   keep(addresses: Addresses): void;
 };
 
-/** The names of this node, of its cluster, and of its present start. */
-type Identity = { readonly id: string; readonly cluster: string; readonly start: string };
+/** The names of this node and of its present start. */
+type Identity = { readonly id: string; readonly start: string };
 
 /** Another node: the connections to it, and those from it. */
 type Peer = {
@@ -74,6 +75,8 @@ const WARN_AFTER_MS = 3000;
 const CLOSING_MS = 300;
 /** How long a connection may take for its handshake, in ticks. */
 const HANDSHAKE_TICKS = 12;
+/** Announcements are repeated, because a node cannot check or use them until it has a cluster id. */
+const ANNOUNCE_TICKS = 4;
 const NO_HANDSHAKE = 'it sent no handshake: only Actorum nodes may connect here';
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
@@ -82,11 +85,12 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const { id, cluster, tls, onMessages, format = new ClusterFormat() } = options;
   const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true, gossips = true } = options;
   const warn = rarely(options.onWarning);
-  const identity = { id, cluster, start: randomId() };
+  const identity = { id, start: randomId() };
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
   /** Connections that have sent no handshake yet, with their age in ticks. */
   const unidentified = new Map<Connection, number>();
+  let ticks = 0;
 
   const place = readHostAndPort(options.listen);
   if (place === null)
@@ -94,31 +98,19 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const listener = await listen(place, tls, accept, refuse);
   const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
+  const exchange = new AddressExchange(book, { ...options, warn, onChange: followAddresses });
   const agreement = new FormatAgreement({
     id,
     format,
     listHandshakes: () =>
       [...peers].flatMap(([name, { incoming }]) => (isMember(name) ? [...incoming.values()] : [])),
   });
-  const announcements = format.raises.subscribe((raised) => {
-    for (const { main, large } of peers.values())
-      for (const link of [main, large]) link.say('format', raised);
-  });
+  const raises = format.raises.subscribe((raised) => tellAll('format', raised));
 
   function peerOf(name: string): Peer {
     const known = peers.get(name);
     if (known !== undefined) return known;
-    const peer: Peer = {
-      main: linkTo(name, 'main'),
-      large: linkTo(name, 'large'),
-      incoming: new Map(),
-      sent: 0,
-      received: 0,
-      dropped: 0,
-      heardMs: null,
-      downSinceMs: monotonicMs(),
-      hasWarned: false,
-    };
+    const peer = createPeer(linkTo(name, 'main'), linkTo(name, 'large'));
     peers.set(name, peer);
     return peer;
   }
@@ -135,10 +127,8 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         const answer = readHandshake(value);
         if (typeof answer === 'string') return answer;
         if (answer.from !== from) return `${answer.from} answers there: correct the address of ${from}`;
-        take(reachable(answer, null).addresses);
-        return agreement.meet(answer);
+        return exchange.accept(reachable(answer, null)) ?? agreement.meet(answer);
       },
-      onWord: (word, value) => hear(word, value, name),
       onDropped: (count) => {
         peerOf(name).dropped += count;
       },
@@ -160,8 +150,12 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       to,
       start: identity.start,
       lane,
-      addresses: gossips ? book.dated : book.own,
+      ...exchange.buildAnnouncement(),
     };
+  }
+
+  function tellAll(word: string, value: unknown): void {
+    for (const { main, large } of peers.values()) for (const link of [main, large]) link.say(word, value);
   }
 
   function reached(name: string, peer: Peer): void {
@@ -199,15 +193,17 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         onMessages(lines, sender);
       },
       onWord(word, value) {
-        if (sender !== null && word === 'format') {
-          const fault = isCount(value) ? agreement.adopt(sender, value) : 'its format is no number';
+        if (sender !== null) {
+          const fault = hear(word, value, sender);
           return fault === null ? undefined : reject(fault);
         }
-        if (sender !== null) return hear(word, value, sender);
         const read = word === 'greeting' ? readHandshake(value) : NO_HANDSHAKE;
-        const found = typeof read === 'string' ? read : reachable(read, host);
-        const fault = typeof found === 'string' ? found : refusalOf(found, identity, peers.get(found.from));
-        if (typeof found === 'string' || fault !== null) return reject(fault ?? '');
+        if (typeof read === 'string') return reject(read);
+        const found = reachable(read, host);
+        if (found.cluster !== cluster)
+          return reject(`${found.from} belongs to the cluster ${found.cluster}, and ${id} to ${cluster}`);
+        const fault = exchange.check(found) ?? refusalOf(found, identity, peers.get(found.from));
+        if (fault !== null) return reject(fault);
         // A node without data must learn that its cluster exists, even if it cannot read the cluster's format.
         peerOf(found.from).heardMs = monotonicMs();
         const mismatch = agreement.meet(found);
@@ -237,34 +233,30 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     peer.incoming.set(connection, found);
     connection.say('greeting', handshakeTo(found.from, found.lane));
     connection.expectMessages();
-    take(found.addresses);
+    exchange.accept(found);
     // The node is there, so there is no reason to wait.
     peer.main.connect();
   }
 
-  function hear(word: string, value: unknown, from: string): void {
-    const addresses = word === 'addresses' ? readAddresses(value) : null;
-    if (addresses !== null) take(reachable({ from, addresses }, null).addresses);
+  /** Returns why the connection must be closed, or null. */
+  function hear(word: string, value: unknown, from: string): string | null {
+    if (word === 'format') return isCount(value) ? agreement.adopt(from, value) : 'its format is no number';
+    const announcement = word === 'addresses' ? readAnnouncement(value) : null;
+    return announcement && exchange.accept(reachable({ ...announcement, from, to: id }, null));
   }
 
-  /** Takes new addresses, and passes them on. */
-  function take(addresses: Handshake['addresses']): void {
-    const before = book.others;
-    const { changed, duplicate } = book.merge(addresses);
-    if (duplicate !== null)
-      warn(`another node at ${duplicate} is also called ${id}: stop one of them, or give it another --id`);
-    if (!changed) return;
-    for (const [name, peer] of peers) {
-      if (before[name] !== undefined && before[name] !== book.of(name)) {
-        peer.main.move();
-        peer.large.move();
-      }
-      if (gossips) peer.main.say('addresses', book.dated);
+  function followAddresses(moved: readonly string[]): void {
+    for (const name of moved) {
+      peers.get(name)?.main.move();
+      peers.get(name)?.large.move();
     }
+    if (gossips) tellAll('addresses', exchange.buildAnnouncement());
     onAddresses(book.others);
   }
 
   function tick(): void {
+    ticks += 1;
+    if (gossips && ticks % ANNOUNCE_TICKS === 0) tellAll('addresses', exchange.buildAnnouncement());
     for (const { main, large, incoming } of peers.values()) {
       main.tick();
       large.tick();
@@ -279,12 +271,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     timers.set('tick', TICK_MS, tick);
   }
 
-  function learn(addresses: Addresses): void {
-    const dated = Object.entries(addresses).map(([name, place]) => [name, { address: place, since: 0 }]);
-    take(Object.fromEntries(dated.filter(([name]) => name !== id)));
-  }
-
-  learn(options.peers);
+  exchange.learn(options.peers);
   for (const name of Object.keys(book.others)) peerOf(name);
   tick();
 
@@ -300,9 +287,9 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       return [...peers.values()].some(isTransferring);
     },
     peers: () => [...peers].map(([name, peer]) => stateOf(name, book.of(name), peer)),
-    learn,
+    learn: (addresses) => exchange.learn(addresses),
     keep(addresses) {
-      learn(addresses);
+      exchange.learn(addresses);
       for (const name of Object.keys(addresses)) if (!peers.has(name)) peerOf(name).main.connect();
       for (const [name, { main, large, incoming }] of peers) {
         if (Object.hasOwn(addresses, name) || incoming.size > 0) continue;
@@ -313,7 +300,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       }
     },
     async close() {
-      announcements.unsubscribe();
+      raises.unsubscribe();
       timers.clearAll();
       const links = [...peers.values()].flatMap(({ main, large }) => [main, large]);
       for (const link of links) link.close();
@@ -329,14 +316,27 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   };
 }
 
+function createPeer(main: Link, large: Link): Peer {
+  return {
+    main,
+    large,
+    incoming: new Map(),
+    sent: 0,
+    received: 0,
+    dropped: 0,
+    heardMs: null,
+    downSinceMs: monotonicMs(),
+    hasWarned: false,
+  };
+}
+
 /** Why this node does not talk to another one; null if it does. */
 function refusalOf(
-  { cluster: theirs, from, to, start: theirStart, addresses }: Handshake,
-  { id, cluster, start }: Identity,
+  { from, to, start: theirStart, addresses }: Handshake,
+  { id, start }: Identity,
   peer: Peer | undefined,
 ): string | null {
   const there = addresses[from]?.address;
-  if (theirs !== cluster) return `${from} belongs to the cluster ${theirs}, and ${id} to ${cluster}`;
   if (from === id) {
     return theirStart === start
       ? `the address of ${to} points to ${id} itself: correct it`

@@ -1,13 +1,15 @@
 import { createLogger } from '../../src/host/log.ts';
 import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/app.ts';
+import type { NodeCredentials } from '../../src/server/credential-files.ts';
 import { raftBackend } from '../../src/server/raft-backend.ts';
+import { constant } from '../../src/util/live.ts';
 import { MemoryNode } from './memory-node.ts';
 
 /** The HTTP interface of a node in memory, and what it has logged. */
 export type TestServer = HttpServer & { readonly node: MemoryNode; readonly logged: string[] };
 
 export async function startServer(
-  options: Partial<HttpOptions> = {},
+  { tls = null, tokens = null, ...options }: Partial<HttpOptions & NodeCredentials> = {},
   node = new MemoryNode(),
 ): Promise<TestServer> {
   const logged: string[] = [];
@@ -17,6 +19,7 @@ export async function startServer(
     host: '127.0.0.1',
     port: 0,
     log,
+    credentials: constant({ tls, tokens, etcdClientCa: null }),
     ...options,
     limits: { drainMs: 0, ...options.limits },
   });

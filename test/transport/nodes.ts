@@ -1,7 +1,9 @@
 import { expect } from 'vitest';
 import { lengthen } from '../../machines/long-strings.ts';
 import type { PeerTransport } from '../../src/transport/peer-transport.ts';
+import type { Credentials } from '../../src/transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../../src/transport/tcp.ts';
+import { constant } from '../../src/util/live.ts';
 
 /** A node that records what arrives. */
 export type TestNode = PeerTransport & {
@@ -39,10 +41,18 @@ function recorder(id: string) {
   };
 }
 
+export type NodeOptions = Partial<Omit<TcpOptions, 'tls'> & { tls: Credentials | TcpOptions['tls'] }>;
+
 /** Opens a node on a free port of loopback. */
-export async function tcpNode(id: string, options: Partial<TcpOptions> = {}): Promise<TestNode> {
+export async function tcpNode(id: string, { tls = null, ...options }: NodeOptions = {}): Promise<TestNode> {
   const { options: own, ...record } = recorder(id);
-  const transport = await openTcp({ ...own, listen: '127.0.0.1:0', peers: {}, tls: null, ...options });
+  const transport = await openTcp({
+    ...own,
+    listen: '127.0.0.1:0',
+    peers: {},
+    tls: tls !== null && 'current' in tls ? tls : constant(tls),
+    ...options,
+  });
   return Object.assign(transport, record);
 }
 

@@ -1,8 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import type { TcpOptions } from '../../src/transport/tcp.ts';
 import { freePorts } from '../support/ports.ts';
-import { type TestNode, tcpNode } from './nodes.ts';
+import { type NodeOptions, type TestNode, tcpNode } from './nodes.ts';
 
 const nodes: TestNode[] = [];
 const servers: Server[] = [];
@@ -16,7 +15,7 @@ export async function closeAll(): Promise<void> {
   for (const server of servers.splice(0)) server.close();
 }
 
-export async function open(id: string, options: Partial<TcpOptions> = {}): Promise<TestNode> {
+export async function open(id: string, options: NodeOptions = {}): Promise<TestNode> {
   const node = await tcpNode(id, options);
   nodes.push(node);
   return node;
@@ -41,7 +40,7 @@ export async function serve(onSocket: (socket: Socket) => void): Promise<string>
 export async function openBehind(
   id: string,
   carry: (socket: Socket, target: Socket) => void,
-  options: Partial<TcpOptions> = {},
+  options: NodeOptions = {},
 ): Promise<TestNode> {
   const [port = 0] = await freePorts(1);
   const address = await serve((socket) => carry(socket, keep(connect(port, '127.0.0.1'))));

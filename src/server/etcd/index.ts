@@ -1,11 +1,18 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer } from 'node:tls';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
-import { formatHostAndPort, type HostAndPort, readHostAndPort, type Tls } from '../../transport/sockets.ts';
+import {
+  createMutualTlsServer,
+  formatHostAndPort,
+  type HostAndPort,
+  readHostAndPort,
+  type Tls,
+} from '../../transport/sockets.ts';
+import { constant, derive, type Live } from '../../util/live.ts';
+import { NO_CREDENTIALS, type NodeCredentials } from '../credential-files.ts';
 import { LIMITS, type Limits } from '../http/limits.ts';
 import { Calls } from './calls.ts';
 import { createGateway } from './gateway.ts';
@@ -15,8 +22,8 @@ import { Member } from './member.ts';
 /** etcd's v3 protocol on the keys of the Raft store: gRPC and the JSON gateway on one port. See docs/etcd.md. */
 
 export type EtcdOptions = HostAndPort & {
-  /** With TLS, each client must have a certificate that `ca` has signed. */
-  readonly tls: Tls | null;
+  /** With TLS, each client must have a certificate that `etcdClientCa` has signed. */
+  readonly credentials?: Live<NodeCredentials>;
   readonly log: Logger;
   readonly limits?: Partial<Limits>;
 };
@@ -33,7 +40,8 @@ const PREFACE = 'PRI';
 
 /** @throws Error if it cannot listen on the address */
 export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<EtcdServer> {
-  const { host, port, tls, log } = options;
+  const { host, port, credentials = constant(NO_CREDENTIALS), log } = options;
+  const tls = credentials.current.tls && derive(credentials, selectTls);
   const limits = { ...LIMITS, ...options.limits };
   const calls = new Calls(new Member(node), limits, log);
   const sockets = new Map<string, Socket>();
@@ -67,8 +75,13 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   return { url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`, close };
 }
 
+function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {
+  if (tls === null || etcdClientCa === null) throw new Error('TLS needs a certificate and a client CA');
+  return { ...tls, ca: etcdClientCa };
+}
+
 function createListener(
-  tls: Tls | null,
+  tls: Live<Tls> | null,
   limits: Limits,
   accept: (socket: Socket, isHttp2: boolean) => void,
 ): Server {
@@ -78,13 +91,13 @@ function createListener(
     const ALPNProtocols = ['http/1.1', 'h2'];
     const options = {
       ...tcp,
-      ...tls,
       ALPNProtocols,
       requestCert: true,
       rejectUnauthorized: true,
       handshakeTimeout: limits.headersMs,
     };
-    const server = createTlsServer(options, (socket) => accept(socket, socket.alpnProtocol === 'h2'));
+    const server = createMutualTlsServer(tls, (current) => ({ ...options, ...current }));
+    server.on('secureConnection', (socket) => accept(socket, socket.alpnProtocol === 'h2'));
     return server.on('tlsClientError', (_error, socket) => socket.destroy());
   }
   return createServer(tcp, (socket) => {

@@ -3,15 +3,16 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
-import { HttpError } from '../../actors/model/errors.ts';
-import { monotonicMs } from '../../host/clock.ts';
-import { type ClientToken, isToken, type Rights } from '../../host/token.ts';
+import { HttpError, unavailable } from '../../actors/model/errors.ts';
+import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
+import { type ClientToken, isToken, RIGHTS, type Rights } from '../../host/token.ts';
+import type { Live } from '../../util/live.ts';
+import type { NodeCredentials } from '../credential-files.ts';
 
 /** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
 
 export type AccessOptions = {
-  /** The accepted bearer tokens; null if clients need no token. */
-  readonly tokens: readonly ClientToken[] | null;
+  readonly credentials: Live<NodeCredentials>;
   /**
    * Host names to accept in the `Host` header. Web pages served from these hosts may also call this node. IP addresses,
    * names without a dot, and the names in the TLS certificate are always accepted in the `Host` header.
@@ -26,24 +27,29 @@ export type AccessOptions = {
    * allow web pages served from other ports of that host to call the node.
    */
   readonly host: string;
-  /** The node's TLS certificate in PEM format; null without TLS. */
-  readonly certificate: string | Buffer | null;
 };
-
-const RANKS: { readonly [rights in Rights]: number } = { read: 0, write: 1, admin: 2 };
 
 function readBearerToken({ headers }: IncomingMessage): string | undefined {
   return /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
 }
 
-/** The rights of the request's bearer token; null if the token is missing or is not in the token file. */
-export function findRights({ tokens }: AccessOptions, request: IncomingMessage): Rights | null {
+/** Looks up the request's bearer token; null if it is missing or is not in the token file. */
+export function findToken({ credentials }: AccessOptions, request: IncomingMessage): ClientToken | null {
+  const { tokens } = credentials.current;
   if (tokens === null) return null;
   const given = readBearerToken(request);
-  let rights: Rights | null = null;
+  let found: ClientToken | null = null;
   // Compare with every token, so that the response time does not reveal which one matched.
-  for (const token of tokens) if (isToken(given, token.text)) rights = token.rights;
-  return rights;
+  for (const token of tokens) if (isToken(given, token.text)) found = token;
+  return found;
+}
+
+/** @throws HttpError 503 if the node's certificate has expired. Probes often skip that check, but clients do not */
+export function checkOwnCertificate({ credentials }: AccessOptions): void {
+  const { tls } = credentials.current;
+  if (tls === null) return;
+  const endMs = Date.parse(new X509Certificate(tls.cert).validTo);
+  if (endMs < wallMs()) throw unavailable(`the certificate of this node expired at ${utcText(endMs)}`);
 }
 
 /**
@@ -57,9 +63,9 @@ export function checkToken(
   needed: Rights,
   isOptional = false,
 ): void {
-  if (access.tokens === null) return;
-  const rights = findRights(access, raw);
-  if (rights === null) {
+  if (access.credentials.current.tokens === null) return;
+  const rights = findToken(access, raw)?.rights;
+  if (rights === undefined) {
     if (isOptional) return;
     const text = readBearerToken(raw) === undefined ? 'a token is missing' : 'the token is unknown';
     throw new HttpError(
@@ -71,7 +77,7 @@ export function checkToken(
       },
     );
   }
-  if (RANKS[rights] >= RANKS[needed]) return;
+  if (RIGHTS.indexOf(rights) >= RIGHTS.indexOf(needed)) return;
   throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);
 }
 
@@ -92,15 +98,19 @@ const PREFLIGHT_SECONDS = 7200;
 export function createOriginCheck({
   hosts,
   host: listenHost,
-  certificate,
-  tokens,
+  credentials,
   origins,
   hasHook,
 }: AccessOptions): (request: FastifyRequest, reply: FastifyReply) => boolean {
   const own = new Set(hosts.map((host) => host.toLowerCase()));
-  const x509 = certificate === null ? null : new X509Certificate(certificate);
+  const hasTokens = credentials.current.tokens !== null;
+  const parseCertificate = () => credentials.current.tls && new X509Certificate(credentials.current.tls.cert);
+  let x509 = parseCertificate();
+  credentials.changes.subscribe(() => {
+    x509 = parseCertificate();
+  });
   const isOwn = (name: string) =>
-    (tokens !== null && !hasHook()) ||
+    (hasTokens && !hasHook()) ||
     own.has(name) ||
     name === listenHost ||
     !name.includes('.') ||
@@ -117,7 +127,7 @@ export function createOriginCheck({
       const text = `the host name ${JSON.stringify(name)} is not allowed; use the node's IP address, or start it with --allow-host ${name} (allowHost)`;
       throw new HttpError(403, ERROR.abort, text);
     }
-    if (tokens === null || hasHook()) accepted = host;
+    if (!hasTokens || hasHook()) accepted = host;
     if (origin === undefined) return false;
     const page = origin.replace(/^https?:\/\//, '').toLowerCase();
     const isListed = origins.includes(origin);

@@ -9,6 +9,8 @@ import type { ClusterFormat } from '../../protocol/format.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { PeerState } from '../../transport/peer-transport.ts';
+import type { Live } from '../../util/live.ts';
+import { listExpiries, type NodeCredentials } from '../credential-files.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 
 /** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */
@@ -327,4 +329,23 @@ export function addFormatMetrics(registry: Registry, format: ClusterFormat): voi
   const { gauge } = createMetricHelpers(registry);
   gauge('cluster_format', 'The format that this node writes', () => format.current);
   gauge('newest_format', 'The newest format that this node supports', () => format.supported.newest);
+}
+
+export function addCredentialMetrics(
+  registry: Registry,
+  credentials: Live<NodeCredentials> & { readonly isStale?: boolean },
+): void {
+  const { gauge } = createMetricHelpers(registry);
+  gauge('credentials_stale', '1 if a changed certificate or token file cannot be used', () =>
+    credentials.isStale ? 1 : 0,
+  );
+  new Gauge({
+    name: 'actorum_certificate_expiry_timestamp_seconds',
+    help: 'When the first certificate in the file of an option expires',
+    labelNames: ['option'],
+    registers: [registry],
+    collect() {
+      for (const { option, endMs } of listExpiries(credentials.current)) this.set({ option }, endMs / 1000);
+    },
+  });
 }

@@ -20,7 +20,7 @@ import { sortable } from '../../replica/raft/key-registers.ts';
 import { type OpenedDisk, type StoreOptions, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { Tracer } from '../../trace/tracer.ts';
-import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
+import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
 import { formatNumber } from '../../util/format.ts';
 import { sortedMap } from '../../util/sorted-map.ts';
 import { TransientMap } from '../../util/transient-map.ts';
@@ -168,13 +168,21 @@ export class ConflictNode {
     return this.#replica.metadata.members;
   }
 
+  /** The cluster's random id; null until this node has met its cluster. */
+  get clusterId(): string | null {
+    return this.#replica.metadata.value.id;
+  }
+
   get hasMetCluster(): boolean {
-    return this.#replica.metadata.value.id !== null;
+    return this.clusterId !== null;
   }
 
   get readiness(): Readiness {
     const reason = this.hasMetCluster ? undefined : this.peers().find(({ refusal }) => refusal)?.refusal;
     if (reason !== undefined) return { state: 'refused', reason };
+    const strangers = this.peers().filter(isForeign);
+    if (2 * strangers.length > this.nodes.length)
+      return { state: 'foreign', peers: strangers.map(({ id }) => id) };
     const { readiness } = this.#replica;
     // The replica notices at the end of a turn that its wait for a peer is over.
     if (readiness.state === 'syncing') this.#endTurnSoon();

@@ -7,7 +7,7 @@ import type { StoreCounters } from '../../replica/gossip/item-journal.ts';
 import { Streams } from '../../replica/replica.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import type { Superblock } from '../../storage/superblock.ts';
-import type { PeerTransport, TransportOptions } from '../../transport/peer-transport.ts';
+import { isForeign, type PeerTransport, type TransportOptions } from '../../transport/peer-transport.ts';
 import { PeerWire } from '../peer-wire.ts';
 
 /** The options that a served node records in its directory, and must get again at every start. */
@@ -21,7 +21,7 @@ type StartingNode = Label & {
   readonly members: readonly string[];
   formatOption(field: keyof Label | 'cluster'): string;
   /** Opens a transport to its peers that writes nothing to the directory. */
-  connect(onMessages: TransportOptions['onMessages']): Promise<PeerTransport>;
+  connect(clusterId: string | null, onMessages: TransportOptions['onMessages']): Promise<PeerTransport>;
 };
 
 /** How long a starting node waits for its peers to name their cluster. */
@@ -76,26 +76,24 @@ function checkMembers(initial: readonly string[], cluster: Cluster | null, node:
  * @returns the cluster with the latest members, which a restored directory may lack
  */
 async function confirmCluster(cluster: Cluster, node: StartingNode): Promise<Cluster> {
-  const answers = await askPeers(cluster, node);
+  const { answers, strangers } = await askPeers(cluster, node);
   const same = [...answers.values()].find(({ id }) => id === cluster.id);
   if (same !== undefined) return { ...cluster, memberships: join(cluster.memberships, same.memberships) };
-  const strangers = [...answers].filter(([, { id }]) => id !== null);
   if (strangers.length === 0) return cluster;
-  const theirs = strangers.map(([name, { id }]) => `${name} to ${id}`).join(', ');
   throw new StorageError(
     'identity',
-    `the directory belongs to another cluster than the running peers: it belongs to ${cluster.id}, and ${theirs}`,
+    `the directory belongs to another cluster than the running peers: ${strangers.join(', ')}`,
     'give this node its own directory or an empty one. If a peer has the wrong directory, stop that peer first',
   );
 }
 
-/** Returns the cluster of each peer that has answered. Stops at the first one that has the expected id. */
-async function askPeers(cluster: Cluster, node: StartingNode): Promise<ReadonlyMap<string, Cluster>> {
+/** Returns the cluster of each peer that has answered, and the peers of other clusters. Stops at the expected id. */
+async function askPeers(cluster: Cluster, node: StartingNode) {
   const answers = new Map<string, Cluster>();
   const peers = [...new Set([...listMembers(cluster), ...node.members])].filter((name) => name !== node.id);
-  if (peers.length === 0) return answers;
+  if (peers.length === 0) return { answers, strangers: [] };
   let wire: PeerWire | null = null;
-  const transport = await node.connect((lines, from) => {
+  const transport = await node.connect(cluster.id, (lines, from) => {
     for (const message of wire?.decode(lines, from) ?? []) {
       if (message.type === 'gossip.hello') answers.set(from, message.metadata);
     }
@@ -117,6 +115,7 @@ async function askPeers(cluster: Cluster, node: StartingNode): Promise<ReadonlyM
     peers.every((peer) => answers.has(peer) || isDown(peer));
   const endMs = monotonicMs() + PROBE_MS;
   while (!isOver() && monotonicMs() < endMs) await sleep(POLL_MS);
+  const strangers = transport.peers().filter(isForeign);
   await transport.close();
-  return answers;
+  return { answers, strangers: strangers.map(({ id }) => id) };
 }

@@ -31,7 +31,6 @@ async function start(limits: Partial<Limits> = {}, node = new MemoryNode()) {
   const server = await openEtcd(node, {
     host: '127.0.0.1',
     port: 0,
-    tls: null,
     log: createLogger('error'),
     limits: { drainMs: 0, ...limits },
   });

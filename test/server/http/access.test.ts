@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { readClientTokens } from '../../../src/host/token.ts';
+import { parseClientTokens } from '../../../src/host/token.ts';
 import { startServer, type TestServer } from '../test-server.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'actorum-access-'));
@@ -83,7 +83,9 @@ describe('pages of other origins', () => {
       ...['-subj', '/CN=test', '-addext', 'subjectAltName=DNS:*.example.com', '-keyout', key, '-out', cert],
     ]);
     expect(status).toBe(0);
-    server = await startServer({ tls: { key: readFileSync(key), cert: readFileSync(cert) } });
+    server = await startServer({
+      tls: { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8'), ca: '' },
+    });
     expect(server.url).toMatch(/^https:/);
     expect((await ask('/health', { host: 'n1.example.com' })).status).toBe(200);
     expect((await ask('/health', { host: 'example.org' })).status).toBe(403);
@@ -91,11 +93,9 @@ describe('pages of other origins', () => {
 });
 
 describe('tokens', () => {
-  const file = join(directory, 'tokens');
-
   it('gives each client what its token allows', async () => {
-    writeFileSync(file, '# tokens of the test\nsecret-r read\nsecret-w  write\n\nsecret-a\n');
-    server = await startServer({ tokens: readClientTokens(file) });
+    const file = '# tokens of the test\nsecret-r read\nsecret-w  write\n\nsecret-a admin\r\n';
+    server = await startServer({ tokens: parseClientTokens(file) });
     const status = async (token: string, path: string, method = 'GET') =>
       (await ask(path, token === '' ? {} : { authorization: `Bearer ${token}` }, method)).status;
     expect(await status('', '/kv/a', 'PUT')).toBe(401);
@@ -113,11 +113,15 @@ describe('tokens', () => {
 
   it.each([
     ['', 'is empty'],
-    ['secret wirte', 'token 1 in'],
-    ['a\nb read write', 'token 2 in'],
+    ['secret', 'line 1 must have a token and one permission'],
+    ['secret wirte', 'line 1 must have'],
+    ['a admin\n\nb read write', 'line 3 must have'],
+    ['a admin\n read', 'the token in line 2 is empty'],
+    ['"" admin', 'the token in line 1 is empty'],
+    ['undefined admin', 'the token in line 1 is empty'],
+    ['$METRICS_TOKEN read', 'the token in line 1 is empty'],
   ])('refuses a token file with %j', async (text, problem) => {
     server = await startServer();
-    writeFileSync(file, text);
-    expect(() => readClientTokens(file)).toThrow(problem);
+    expect(() => parseClientTokens(text)).toThrow(problem);
   });
 });

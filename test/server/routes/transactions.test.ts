@@ -3,7 +3,6 @@ import { firstValueFrom, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { type ConnectOptions, connect, type Watch } from '../../../src/client/index.ts';
-import type { HttpOptions } from '../../../src/server/app.ts';
 import { createHook } from '../../../src/server/http/authorization.ts';
 import { canGrow } from '../../../src/stores/raft/growth-gate.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -21,7 +20,7 @@ function clientOf(url: string, options: ConnectOptions = {}) {
   return client;
 }
 
-async function start(options: Partial<HttpOptions> = {}) {
+async function start(options: Parameters<typeof startServer>[0] = {}) {
   const server = await startServer(options);
   onTestFinished(() => server.close());
   const ask = (method: string, path: string, body?: unknown) =>

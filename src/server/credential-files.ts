@@ -1,0 +1,223 @@
+import { createPrivateKey, type X509Certificate } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { createSecureContext } from 'node:tls';
+import { exhaustMap, Subject, type Subscription, timer } from 'rxjs';
+import { parseCertificates, toTrustAnchors } from '../host/certificates.ts';
+import { utcText, wallMs } from '../host/clock.ts';
+import type { Logger } from '../host/log.ts';
+import { type ClientToken, parseClientTokens } from '../host/token.ts';
+import type { Credentials, Tls } from '../transport/sockets.ts';
+import type { Live } from '../util/live.ts';
+import { UsageError } from '../util/usage.ts';
+
+/** The contents of a node's credential files. A field is null if the node has no such file. */
+export type NodeCredentials = {
+  readonly tls: Tls | null;
+  readonly etcdClientCa: string | null;
+  readonly tokens: readonly ClientToken[] | null;
+};
+
+export const NO_CREDENTIALS: NodeCredentials = { tls: null, etcdClientCa: null, tokens: null };
+
+type Option = 'tls.cert' | 'tls.key' | 'tls.ca' | 'etcdClientCa' | 'tokenFile';
+
+type Settings = {
+  readonly paths: { readonly [option in Option]: string | undefined };
+  /** Whether the node has peers that authenticate with an admin token. */
+  readonly needsAdminToken: boolean;
+  formatOption(option: Option): string;
+};
+
+/** Files that are replaced together or not at all. A fault in one group does not hold back the others. */
+type Group = {
+  readonly files: readonly CredentialFile[];
+  parse(): Partial<NodeCredentials>;
+  /** Whether the files have changed since their contents were last taken into use. */
+  isPending: boolean;
+  /** Why the changed files are not in use; null if they have no known fault. */
+  fault: string | null;
+};
+
+/** The files are polled, because file watchers miss swapped symbolic links and changes on network file systems. */
+const POLL_MS = 1000;
+const DAY_MS = 24 * 60 * 60 * 1000;
+/** The log warns in the last fifth of a certificate's lifetime, and at most this long before its end. */
+const WARNING_MS = 14 * DAY_MS;
+
+/** Reads a node's certificates and tokens, and reads them again when they change. See docs/deploy.md. */
+export class CredentialFiles implements Live<NodeCredentials> {
+  current = NO_CREDENTIALS;
+  readonly changes = new Subject<void>();
+  readonly #groups: Group[] = [];
+  readonly #formatOption: Settings['formatOption'];
+  #expiries: readonly Expiry[];
+  /** When each warning about an expiry was last logged. */
+  readonly #warnedMs = new Map<string, number>();
+
+  /** @throws UsageError if a file cannot be used */
+  constructor({ paths, needsAdminToken, formatOption }: Settings) {
+    this.#formatOption = formatOption;
+    const open = (option: Option) => paths[option] && new CredentialFile(formatOption(option), paths[option]);
+    const [cert, key, ca] = (['tls.cert', 'tls.key', 'tls.ca'] as const).map(open);
+    if (cert && key && ca) this.#add([cert, key, ca], () => ({ tls: this.#parseTls(cert, key, ca) }));
+    const clientCa = open('etcdClientCa');
+    if (clientCa) this.#add([clientCa], () => ({ etcdClientCa: clientCa.parse(toTrustAnchors) }));
+    const tokens = open('tokenFile');
+    if (tokens) this.#add([tokens], () => ({ tokens: parseTokens(tokens, needsAdminToken) }));
+    this.#expiries = listExpiries(this.current);
+  }
+
+  get hasFiles(): boolean {
+    return this.#groups.length > 0;
+  }
+
+  /** Whether a changed file cannot be used, so that the node still has its earlier contents. */
+  get isStale(): boolean {
+    return this.#groups.some(({ fault }) => fault !== null);
+  }
+
+  /** Reloads changed files and warns about expiring certificates, until the subscription ends. */
+  watch(log: Logger): Subscription {
+    return timer(0, POLL_MS)
+      .pipe(exhaustMap(() => this.reload(log, 'when settled')))
+      .subscribe(() => this.#warnAboutExpiry(log));
+  }
+
+  /**
+   * Reads the files, and uses those that have changed and are valid. It logs faults, and never rejects.
+   * @param time `when settled` waits for a second equal read, because the first half of a file can be valid by itself
+   */
+  async reload(log: Logger, time: 'now' | 'when settled'): Promise<void> {
+    for (const group of this.#groups) {
+      const hasChanged = (await Promise.all(group.files.map((file) => file.refresh()))).includes(true);
+      group.isPending ||= hasChanged;
+      if (group.isPending && (time === 'now' || !hasChanged)) this.#replace(group, log);
+    }
+  }
+
+  #add(files: Group['files'], parse: Group['parse']): void {
+    this.current = { ...this.current, ...parse() };
+    this.#groups.push({ files, parse, isPending: false, fault: null });
+  }
+
+  #replace(group: Group, log: Logger): void {
+    try {
+      this.current = { ...this.current, ...group.parse() };
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== group.fault) log.warn(`${message}; the node keeps its previous credentials`);
+      group.fault = message;
+      return;
+    }
+    group.isPending = false;
+    group.fault = null;
+    this.#expiries = listExpiries(this.current);
+    this.changes.next();
+    log.info(`reloaded ${group.files.map(({ title }) => title).join(', ')}`);
+  }
+
+  #parseTls(certFile: CredentialFile, keyFile: CredentialFile, caFile: CredentialFile): Tls {
+    const [leaf] = certFile.parse(parseCertificates);
+    const key = keyFile.parse((text) => {
+      if (leaf.checkPrivateKey(createPrivateKey(text))) return text;
+      throw new Error(`it is not the key of ${certFile.title}`);
+    });
+    const ca = caFile.parse(toTrustAnchors);
+    return certFile.parse((cert) => {
+      const isRenewal = this.current.tls !== null && cert !== this.current.tls.cert;
+      if (isRenewal && (wallMs() < Date.parse(leaf.validFrom) || wallMs() > Date.parse(leaf.validTo)))
+        throw new Error(`the certificate is valid only from ${leaf.validFrom} to ${leaf.validTo}`);
+      // OpenSSL has further demands, such as the length of a key. They must fail here, and not in a listener.
+      createSecureContext({ cert, key, ca });
+      return { cert, key, ca };
+    });
+  }
+
+  #warnAboutExpiry(log: Logger): void {
+    const nowMs = wallMs();
+    for (const { option, startMs, endMs } of this.#expiries) {
+      if (endMs - nowMs > Math.min(WARNING_MS, (endMs - startMs) / 5)) continue;
+      const verb = nowMs < endMs ? 'expires' : 'expired';
+      const text = `a certificate in ${this.#formatOption(option)} ${verb} at ${utcText(endMs)}; replace the file, and the node reloads it`;
+      if (nowMs < (this.#warnedMs.get(text) ?? 0) + DAY_MS) continue;
+      this.#warnedMs.set(text, nowMs);
+      log.warn(text);
+    }
+  }
+}
+
+class CredentialFile {
+  /** The option and its value, for messages. */
+  readonly title: string;
+  /** Null for a pipe, which can be read only once. */
+  readonly #path: string | null = null;
+  #content: string | Error;
+
+  constructor(option: string, path: string) {
+    this.title = `${option} ${path}`;
+    try {
+      this.#content = readFileSync(path, 'utf8');
+      if (statSync(path).isFile()) this.#path = resolve(path);
+    } catch (error) {
+      this.#content = error as Error;
+    }
+  }
+
+  /** Reads the file again, and returns whether it has changed since the previous read. */
+  async refresh(): Promise<boolean> {
+    if (this.#path === null) return false;
+    const before = this.#content;
+    this.#content = await readFile(this.#path, 'utf8').catch((error: Error) => error);
+    return String(this.#content) !== String(before);
+  }
+
+  /** @throws UsageError that names the file, if it is unreadable or `parse` throws */
+  parse<T>(parse: (text: string) => T): T {
+    try {
+      if (typeof this.#content !== 'string') throw this.#content;
+      return parse(this.#content);
+    } catch (error) {
+      throw new UsageError(
+        `${this.title}: ${(error as Error).message}`,
+        'see docs/deploy.md for the expected file',
+      );
+    }
+  }
+}
+
+function parseTokens(file: CredentialFile, needsAdminToken: boolean): readonly ClientToken[] {
+  const tokens = file.parse(parseClientTokens);
+  if (!needsAdminToken || listAdminTokens(tokens).length > 0) return tokens;
+  throw new UsageError(
+    `${file.title} has no admin token, which nodes without TLS need to connect`,
+    'add the same line "TOKEN admin" on all nodes',
+  );
+}
+
+export function listAdminTokens(tokens: NodeCredentials['tokens']): readonly string[] {
+  return (tokens ?? []).filter(({ rights }) => rights === 'admin').map(({ text }) => text);
+}
+
+/** Peers authenticate with their certificates. Without TLS, they use the admin tokens. */
+export function selectPeerCredentials({ tls, tokens }: NodeCredentials): Credentials {
+  return tls ?? (tokens && { secrets: listAdminTokens(tokens) });
+}
+
+/** The validity of the certificate that expires first in the file of an option, in milliseconds since 1970. */
+type Expiry = { readonly option: Option; readonly startMs: number; readonly endMs: number };
+
+export function listExpiries({ tls, etcdClientCa }: NodeCredentials): readonly Expiry[] {
+  const endOf = ({ validTo }: X509Certificate) => Date.parse(validTo);
+  const describe = (option: Option, pem: string | null = null) => {
+    if (pem === null) return [];
+    const first = parseCertificates(pem).reduce((a, b) => (endOf(b) < endOf(a) ? b : a));
+    return [{ option, startMs: Date.parse(first.validFrom), endMs: endOf(first) }];
+  };
+  return [
+    ...describe('tls.cert', tls?.cert),
+    ...describe('tls.ca', tls?.ca),
+    ...describe('etcdClientCa', etcdClientCa),
+  ];
+}

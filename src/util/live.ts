@@ -1,0 +1,22 @@
+import { NEVER, type Observable } from 'rxjs';
+
+/** A setting that can change while a node runs. */
+export type Live<T> = {
+  readonly current: T;
+  /** Emits after `current` may have changed. */
+  readonly changes: Observable<void>;
+};
+
+export function constant<T>(current: T): Live<T> {
+  return { current, changes: NEVER };
+}
+
+/** Returns a setting that is computed from another one on each read. */
+export function derive<T, U>(source: Live<T>, compute: (value: T) => U): Live<U> {
+  return {
+    get current() {
+      return compute(source.current);
+    },
+    changes: source.changes,
+  };
+}
