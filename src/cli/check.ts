@@ -5,15 +5,16 @@ import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
 import { isPath } from '../host/load-module.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
-import { formatTrace, inParts, testOf } from '../testing/model-check/counterexample.ts';
+import { inParts, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
-import { PROTOCOLS, type Protocol } from '../testing/model-check/protocols/index.ts';
+import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/protocols/index.ts';
+import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
 import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
 import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
-import { formatNumber } from '../util/format.ts';
+import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { command, helpList, integer, parse } from './command.ts';
 import { Progress, warnAs } from './terminal.ts';
@@ -26,7 +27,7 @@ const CHECK = command(
   'check',
   `Explores every order of events, messages, timers and results in a few durable actors, or in one of Actorum's protocols. If a property can be violated, it prints the shortest counterexample.
 
-The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with options that bound the search.`,
+The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with options that bound the search. Without these options, raft and ownership run several searches, each from a situation in which a rule matters. A property that no search could have violated is reported as "not exercised".`,
 )
   .usage('<file | protocol> [options]')
   .argument('[subject...]')
@@ -50,7 +51,7 @@ Examples:
   npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
-Exit status: 0 all properties hold, 1 a property is violated, 2 incomplete search or invalid usage.`,
+Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete search or invalid usage.`,
 );
 
 /** More threads would mostly repeat each other's work. */
@@ -58,15 +59,24 @@ const MAX_JOBS = 8;
 /** Without another limit. They take about 1.5 GB. */
 const MAX_STATES = 50_000_000;
 
-/** A system to check, with the code that makes its model in a test. */
-type Subject = {
-  readonly name: string;
-  readonly model: Model;
+/** More than any search of a protocol needs. A faulty chart may have endless states, and a later search may find why. */
+const MAX_STATES_OF_PART = 2_000_000;
+
+/** One search, with the code that makes its model in a test. */
+type Search = Omit<FinishedSearch, 'result'> & {
   readonly recipe: Recipe;
   /** The code for a test in this file. */
   readonly code: (test: string) => Parameters<typeof testOf>[1];
-  /** What may happen in a run. */
-  readonly bounds: string;
+};
+
+/** A protocol or a scenario. Its searches have one result. */
+type Subject = { readonly name: string; readonly searches: readonly Search[] };
+
+type RunOptions = {
+  readonly seconds?: number;
+  readonly maxStates?: number;
+  readonly jobs?: number;
+  readonly json?: true;
 };
 
 /**
@@ -92,67 +102,71 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   );
   const subjects = isPath(name)
     ? await scenariosIn(name, [...bounds.keys()])
-    : listSearches(name, known, bounds);
-  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = given;
-  const results: CheckResult[] = [];
+    : [{ name, searches: listSearches(name, known, bounds) }];
+  const print = (text: string) => given.json || process.stdout.write(text);
+  const all: FinishedSearch[] = [];
   for (const subject of subjects) {
     const began = monotonicMs();
-    const passed = () => (monotonicMs() - began) / 1000;
-    const jobs = given.jobs ?? Math.min(availableParallelism(), MAX_JOBS);
-    const threads = threadsFor(subject.recipe, jobs, maxStates);
-    const progress = new Progress();
-    let result: CheckResult;
+    const finished = runSearches(subject, given);
+    if (all.length > 0) print('\n');
+    print(formatReport(subject.name, finished, (monotonicMs() - began) / 1000));
+    all.push(...finished);
+    const { result, code } = findDecisive(finished);
+    if (result.verdict !== 'violated') continue;
+    const { test } = given;
+    if (test !== undefined) {
+      writing('--test', test, () => writeFileSync(test, testOf(result, code(test))));
+      print(`Wrote a test. Run it with: npx vitest run ${test}\n`);
+    } else if (result.violation?.trace.length) print('--test FILE saves these steps as a test.\n');
+    break;
+  }
+  const [model, total] = inParts(findDecisive(all).model, combine(all));
+  if (given.json) process.stdout.write(`${jsonText(toJson(total, model))}\n`);
+  return { holds: 0, violated: 1, unknown: 2 }[total.verdict];
+}
+
+/** Runs the searches until one finds a counterexample. They share the limits on time and states. */
+function runSearches({ name, searches }: Subject, options: RunOptions): readonly (Search & FinishedSearch)[] {
+  const { seconds = Number.POSITIVE_INFINITY, jobs = Math.min(availableParallelism(), MAX_JOBS) } = options;
+  const deadlineMs = monotonicMs() + seconds * 1000;
+  const isDivided = searches.length > 1;
+  const finished: (Search & FinishedSearch)[] = [];
+  const progress = new Progress();
+  let statesLeft = options.maxStates ?? MAX_STATES;
+  for (const search of searches) {
+    const began = monotonicMs();
+    if (began >= deadlineMs && finished.length > 0) statesLeft = 0;
+    const maxStates =
+      isDivided && options.maxStates === undefined ? Math.min(statesLeft, MAX_STATES_OF_PART) : statesLeft;
+    const label = isDivided ? `${name}, search ${finished.length + 1} of ${searches.length}` : name;
+    const threads = threadsFor(search.recipe, jobs, maxStates);
     try {
-      result = check(subject.model, {
+      const result = check(search.model, {
         barrier: threads.barrier,
         maxStates,
         onProgress: (soFar) => {
-          if (!given.json) progress.show(() => `${subject.name}: ${progressText(soFar, passed())}`);
-          return passed() >= seconds;
+          if (!options.json)
+            progress.show(() => `${label}: ${progressText(soFar, (monotonicMs() - began) / 1000)}`);
+          return monotonicMs() >= deadlineMs;
         },
       });
+      finished.push({ ...search, result });
+      statesLeft = Math.max(0, statesLeft - result.states);
+      if (result.violation !== null) break;
     } finally {
       // Otherwise, they would wait for this one after an error.
       threads.end();
     }
-    progress.end();
-    const [model, shown] = inParts(subject.model, result);
-    if (!given.json)
-      process.stdout.write(
-        `${results.length > 0 ? '\n' : ''}${tell({ ...subject, model }, shown, passed())}`,
-      );
-    results.push(shown);
-    if (result.verdict !== 'violated') continue;
-    const { test } = given;
-    if (test !== undefined) {
-      writing('--test', test, () => writeFileSync(test, testOf(result, subject.code(test))));
-      if (!given.json) process.stdout.write(`Wrote a test. Run it with: npx vitest run ${test}\n`);
-    } else if (!given.json && shown.violation?.trace.length) {
-      process.stdout.write('--test FILE saves these steps as a test.\n');
-    }
-    break;
   }
-  const total = combine(results);
-  if (given.json) process.stdout.write(`${jsonText(toJson(total))}\n`);
-  return { holds: 0, violated: 1, unknown: 2 }[total.verdict];
-}
-
-/** Several searches as one: the worst verdict, with the states of all. */
-function combine(results: readonly CheckResult[]): CheckResult {
-  const withVerdict = (wanted: CheckResult['verdict']) => results.find(({ verdict }) => verdict === wanted);
-  const worst = withVerdict('violated') ?? withVerdict('unknown') ?? (results[0] as CheckResult);
-  return {
-    ...worst,
-    states: results.reduce((sum, { states }) => sum + states, 0),
-    depth: Math.max(...results.map(({ depth }) => depth)),
-  };
+  progress.end();
+  return finished;
 }
 
 function listSearches(
   name: string,
   known: readonly string[],
   given: ReadonlyMap<string, string>,
-): readonly Subject[] {
+): readonly Search[] {
   const protocol = PROTOCOLS.find((one) => one.name === name);
   if (protocol === undefined) {
     throw new UsageError(
@@ -171,27 +185,29 @@ function listSearches(
       numberOption(`--${limit}`, given.get(limit) ?? String(usual), { min: least, max: most, whole: true }),
     ]),
   );
-  const changes = given.size === 0 ? [{}, ...protocol.furtherSearches] : [{}];
-  return changes.map((change) => describeSearch(protocol, { ...limits, ...change }));
-}
-
-function describeSearch({ name, modelOf }: Protocol, limits: { readonly [name: string]: number }): Subject {
-  return {
-    name,
-    model: modelOf(limits),
-    recipe: { protocol: name, limits },
-    bounds: Object.entries(limits)
-      .filter(([, count]) => count > 0)
-      .map(([limit, count]) =>
-        amount(count, limit === 'deposed' ? 'deposed leaders' : limit.replace('-', ' ')),
-      )
-      .join(', '),
-    code: () => ({
-      imports: ['PROTOCOLS'],
-      from: null,
-      model: `PROTOCOLS.find(({ name }) => name === '${name}')!.modelOf(${JSON.stringify(limits)})`,
-    }),
-  };
+  const codeOf = (call: string) => () => ({
+    imports: ['PROTOCOLS'],
+    from: null,
+    model: `PROTOCOLS.find(({ name }) => name === '${name}')!.${call}`,
+  });
+  if (given.size > 0 || protocol.searches.length === 0) {
+    const code = codeOf(`modelOf(${JSON.stringify(limits)})`);
+    return [
+      {
+        model: protocol.modelOf(limits),
+        recipe: { protocol: name, limits },
+        bounds: formatLimits(limits),
+        code,
+      },
+    ];
+  }
+  return protocol.searches.map((search, index) => ({
+    title: search.name,
+    model: search.createModel(),
+    recipe: { protocol: name, search: index },
+    bounds: formatLimits(search.limits),
+    code: codeOf(`searches.find(({ name }) => name === '${search.name}')!.createModel()`),
+  }));
 }
 
 async function scenariosIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
@@ -214,18 +230,27 @@ async function scenariosIn(path: string, given: readonly string[]): Promise<read
         'see docs/test-your-actors.md',
       );
     };
-    return [{ name: path, model, recipe: { guessed: resolve(path) }, bounds: model.bounds ?? '', code }];
+    return [
+      {
+        name: path,
+        searches: [{ model, recipe: { guessed: resolve(path) }, bounds: model.bounds ?? '', code }],
+      },
+    ];
   }
   return exported.map(([name, model]) => ({
     name: name === 'default' ? path : name,
-    model: model as Model,
-    recipe: { module: resolve(path), name },
-    bounds: (model as Model).bounds ?? '',
-    code: (test) => ({
-      imports: [],
-      from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,
-      model: name === 'default' ? 'example' : name,
-    }),
+    searches: [
+      {
+        model: model as Model,
+        recipe: { module: resolve(path), name },
+        bounds: (model as Model).bounds ?? '',
+        code: (test) => ({
+          imports: [],
+          from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,
+          model: name === 'default' ? 'example' : name,
+        }),
+      },
+    ],
   }));
 }
 
@@ -247,55 +272,31 @@ function progressText({ states, depth, open, bytes }: SearchProgress, seconds: n
   return `${formatNumber(states)} states, ${rate} states/s, ${depth} steps deep, ${formatNumber(open)} queued, ${Math.round(bytes / 1e6)} MB`;
 }
 
-/** `1 step`, `2 steps`. @param things their name in the plural */
-const amount = (number: number, things: string) =>
-  `${formatNumber(number)} ${number === 1 ? things.replace(/(?<=sh)es$|s$/, '') : things}`;
-
-/** The result for people. */
-function tell({ name, model, bounds }: Subject, result: CheckResult, seconds: number): string {
-  const { verdict, property, states, depth, open, violation, cycle } = result;
-  const size = `${amount(states, 'states')}, up to ${amount(depth, 'steps')} from the start (${seconds.toFixed(1)} s)`;
-  if (verdict === 'holds') {
-    const builtIn = (model.builtIn ?? []).map((claim) => ({ kind: 'always', name: claim }));
-    const claims = [...model.properties, ...builtIn].map(
-      ({ kind, name: claim }) => `  ${kind.padEnd(12)}${claim}`,
-    );
-    return `${name}: ${model.properties.length === 0 && model.builtIn ? 'no failure, but also no properties' : 'all properties hold'}
-${claims.join('\n')}
-
-Explored all reachable states: ${size}
-Limits: ${bounds}. A run beyond these limits may still violate a property.
-`;
-  }
-  if (verdict === 'unknown') {
-    const covered =
-      open > 0
-        ? `Every run of up to ${amount(Math.max(0, depth - 1), 'steps')} is covered.`
-        : 'The properties "always" and "sometimes" hold; the search for runs that break "eventually" was not completed.';
-    return `${name}: no violation so far, but the search was cut off: ${size}
-${covered} See "If the check does not finish" in docs/test-your-actors.md.
-`;
-  }
-  if (violation === null) {
-    return `${name}: never happens: ${property}
-No reachable state satisfies it: ${size}
-Is the scenario missing an event?
-`;
-  }
-  const isProperty = model.properties.some((one) => one.name === property);
-  const what = cycle !== null ? 'may never happen' : isProperty ? 'does not hold' : 'an actor fails';
-  const trace = formatTrace(model, result);
-  return `${name}: ${what}: ${String(property).replace(/\s+/g, ' ')}
-
-${trace === '' ? 'This happens in the initial state.' : trace}
-
-Searched ${amount(states, 'states')} (${seconds.toFixed(1)} s).
-`;
+/** `3 nodes, 1 crash` */
+function formatLimits(limits: ProtocolSearch['limits']): string {
+  return Object.entries(limits)
+    .filter(([, count]) => count > 0)
+    .map(([limit, count]) => {
+      const many = limit === 'deposed' ? 'deposed leaders' : limit.replace('-', ' ');
+      return counted(count, many.replace(/(?<=sh)es$|s$/, ''), many);
+    })
+    .join(', ');
 }
 
 /** The result as docs/test-your-actors.md describes it. */
-function toJson({ verdict, states, depth, complete, property, violation, cycle }: CheckResult): object {
+function toJson(result: CheckResult, { prelude = [] }: Model): object {
+  const { verdict, states, depth, complete, property, violation, cycle, unexercised } = result;
   const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
   const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };
-  return { verdict, states, depth, complete, property, trace, ...repeats };
+  return {
+    verdict,
+    states,
+    depth,
+    complete,
+    property,
+    trace,
+    ...repeats,
+    ...(violation !== null && prelude.length > 0 && { prelude }),
+    ...(verdict === 'holds' && unexercised.length > 0 && { unexercised }),
+  };
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
+import { PROTOCOLS } from '../../src/testing/model-check/protocols/index.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -70,6 +71,30 @@ describe('actorum check', () => {
   it('exits with 2 when it was cut off, and says what is covered', async () => {
     const { code, text } = await run('requests', '--max-states', '500');
     expect(text).toMatch(/no violation so far, .* cut off.*Every run of up to \d+ steps is covered/s);
+    expect(code).toBe(2);
+  });
+
+  it.each([
+    ['raft --timeouts 1 --writes 0', 'Election Safety'],
+    ['session --nodes 1', 'a client reads its writes'],
+    ['gossip --writes 1', 'no write is lost'],
+    ['ownership --nodes 1', 'no commit overwrites'],
+  ])('does not claim a property that "%s" could not have violated', async (line, property) => {
+    const { code, text } = await run(...line.split(' '));
+    expect(text).toMatch(new RegExp(`not exercised +${property}.*\\n +It needs \\w`));
+    expect(text).not.toContain('all properties hold');
+    expect(code).toBe(0);
+    const { unexercised } = JSON.parse((await run(...line.split(' '), '--json')).text);
+    expect(unexercised).toContainEqual(expect.stringContaining(property));
+  });
+
+  it.runIf(SOAK).each(PROTOCOLS)('exercises every property of $name without options', async ({ name }) => {
+    expect((await run(name)).text.match(/all properties hold/g)).toHaveLength(1);
+  });
+
+  it('applies --max-states to all searches of a protocol together', async () => {
+    const { code, text } = await run('raft', '--max-states', '300', '--json');
+    expect(JSON.parse(text).states).toBeLessThan(600);
     expect(code).toBe(2);
   });
 

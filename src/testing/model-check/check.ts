@@ -11,6 +11,8 @@ export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
   readonly complete: boolean;
   /** The violated property, or the error that an actor threw; null if there is neither. */
   readonly property: string | null;
+  /** The properties whose witness held in no explored state. The verdict `holds` says nothing about them. */
+  readonly unexercised: readonly string[];
   /** The shortest trace to the violation. Null without one, and for a property that held in no state. */
   readonly violation: Violation<L, S, E> | null;
   /** For `eventually`: the steps that repeat for ever after the trace; empty if the run ends there. */
@@ -27,8 +29,8 @@ const MAX_GRAPH = 1_000_000;
  */
 export function check<L, E, S>(model: Model<L, E, S>, options: SearchOptions = {}): CheckResult<L, S, E> {
   const found = new Search(model, options).run();
-  const { violation, never, complete, ...progress } = found;
-  const result = { ...progress, complete, violation, cycle: null };
+  const { violation, never, unexercised, complete, ...progress } = found;
+  const result = { ...progress, complete, unexercised, violation, cycle: null };
   if (violation !== null) return { ...result, verdict: 'violated', property: violation.property };
   if (!complete) return { ...result, verdict: 'unknown', property: null };
   if (never[0] !== undefined) return { ...result, verdict: 'violated', property: never[0] };

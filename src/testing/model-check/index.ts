@@ -16,8 +16,8 @@ export type {
 export type { Observed as ObservedActor, World as ScenarioWorld } from '../scenario/world.ts';
 export { type CheckResult, check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
-export type { ExternalEvent, Model, Outcome, Property, Sent, World } from './model.ts';
-export type { Limit as ProtocolLimit } from './protocols/index.ts';
+export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
+export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';

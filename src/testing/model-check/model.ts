@@ -48,6 +48,10 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   view(local: L): unknown;
   /** Describes an actor's state briefly, for traces. */
   show(local: L): string;
+  /** Describes an event for traces, as a phrase that follows the actor's name. Default: its type and its fields. */
+  describe?(event: E): string;
+  /** If the search does not begin with a new system: what has happened before, one line for each stage. */
+  readonly prelude?: readonly string[];
   /** Whether the network may deliver the message any number of times. */
   isRepeatable(event: E): boolean;
   /**
@@ -86,6 +90,18 @@ export type World<L, S, E> = {
  */
 export type Property<L = unknown, S = unknown, E = unknown> = {
   readonly kind: 'always' | 'sometimes' | 'eventually';
+  readonly name: string;
+  readonly holds: (world: World<L, S, E>) => boolean;
+  /** If no state satisfies the witness, the property is reported as not exercised, and not as holding. */
+  readonly witness?: Witness<L, S, E>;
+};
+
+/**
+ * A situation that puts a property to the test, such as two candidates in one term for "a term has at most one leader".
+ * A correct system must be able to reach it. Without it, the property holds vacuously (Beer et al., "Efficient
+ * Detection of Vacuity in Temporal Model Checking", 2001).
+ */
+export type Witness<L = unknown, S = unknown, E = unknown> = {
   readonly name: string;
   readonly holds: (world: World<L, S, E>) => boolean;
 };

@@ -1,7 +1,12 @@
+import { UsageError } from '../../util/usage.ts';
 import { HEADER, MAX_MESSAGES } from './answers.ts';
 import type { Effects } from './effects.ts';
 import type { Model, Property, Sent, World } from './model.ts';
+import type { Found } from './result.ts';
 import { PairMap } from './tables.ts';
+
+/** Threads exchange the goals that they have not reached as the bits of one integer. */
+const MAX_GOALS = 31;
 
 /**
  * Checks the properties of a model in the records of a search. Most properties do not read the messages. So most records need no
@@ -12,8 +17,9 @@ export class PropertyChecker<L, E, S> {
   readonly #effects: Effects<L, E, S>;
   readonly #seen = new PairMap();
   readonly #always: readonly Property<L, S, E>[];
-  readonly #sometimes: readonly Property<L, S, E>[];
-  /** The properties of the kind `sometimes` that have held in no state so far: a bit for each. */
+  /** What some state should satisfy: the properties of the kind `sometimes`, and the witnesses of the others. */
+  readonly #goals: readonly Property<L, S, E>[];
+  /** The goals that have held in no state so far: a bit for each. */
   neverHeld: number;
   /** Whether a property has ever read the messages. */
   #readsMessages = false;
@@ -22,13 +28,26 @@ export class PropertyChecker<L, E, S> {
     this.#names = actors;
     this.#effects = effects;
     this.#always = properties.filter(({ kind }) => kind === 'always');
-    this.#sometimes = properties.filter(({ kind }) => kind === 'sometimes');
-    this.neverHeld = 2 ** this.#sometimes.length - 1;
+    this.#goals = properties.flatMap((property) => {
+      if (property.kind === 'sometimes') return [property];
+      return property.witness === undefined ? [] : [{ ...property, holds: property.witness.holds }];
+    });
+    if (this.#goals.length > MAX_GOALS) {
+      throw new UsageError(
+        `a check takes at most ${MAX_GOALS} witnesses and properties of the kind "sometimes", not ${this.#goals.length}`,
+        'divide them among several checks',
+      );
+    }
+    this.neverHeld = 2 ** this.#goals.length - 1;
   }
 
-  /** The names of these properties of the kind `sometimes`. */
-  namesOf(bits: number): readonly string[] {
-    return this.#sometimes.filter((_, i) => ((bits >>> i) & 1) === 1).map(({ name }) => name);
+  /** The names of the properties to which these goals belong. */
+  namesOf(bits: number): Pick<Found, 'never' | 'unexercised'> {
+    const missed = this.#goals.filter((_, i) => ((bits >>> i) & 1) === 1);
+    return {
+      never: missed.filter(({ kind }) => kind === 'sometimes').map(({ name }) => name),
+      unexercised: missed.filter(({ kind }) => kind !== 'sometimes').map(({ name }) => name),
+    };
   }
 
   /** The property that does not hold in this record; null if all do. */
@@ -36,7 +55,7 @@ export class PropertyChecker<L, E, S> {
     if (!this.#isNew(block, at)) return null;
     const world = this.worldOf(block, at);
     for (let i = 0; this.neverHeld >>> i > 0; i += 1) {
-      if (((this.neverHeld >>> i) & 1) === 1 && this.#sometimes[i]?.holds(world) === true)
+      if (((this.neverHeld >>> i) & 1) === 1 && this.#goals[i]?.holds(world) === true)
         this.neverHeld &= ~(1 << i);
     }
     return this.#always.find(({ holds }) => !holds(world))?.name ?? null;

@@ -54,4 +54,6 @@ export type Found<L = unknown, S = unknown, E = unknown> = Progress & {
   readonly violation: Violation<L, S, E> | null;
   /** Properties of the kind `sometimes` that held in no state. */
   readonly never: readonly string[];
+  /** Properties whose witness held in no state. */
+  readonly unexercised: readonly string[];
 };

@@ -98,7 +98,7 @@ export class Search<L, E, S> {
       ...progress,
       complete: steps === null && progress.open === 0,
       violation: steps === null ? null : this.#trace(first, steps),
-      never: this.#checker.namesOf(never),
+      ...this.#checker.namesOf(never),
     };
   }
 
@@ -150,15 +150,18 @@ export class Search<L, E, S> {
     return { states, steps, depth: this.#depth, open: states - expanded, bytes };
   }
 
-  /** Adds the first state. @returns its record */
-  #begin(): Int32Array {
+  /** Adds the first state. @returns its record, and the answers to the first messages */
+  #begin(): Settled {
     const { locals, shared, sent } = this.#effects.first();
     this.#next.room(HEADER + locals.length + 1 + sent.length + GROWTH);
     const { block, at } = this.#next;
     block.set([0, ...locals, shared], at);
     const first = at + HEADER + locals.length + 1;
+    const answers: Answer[] = [];
     this.#answers.old = first;
+    this.#answers.log = answers;
     const end = this.#answers.settle(block, at, this.#answers.send(block, at, first, sent), -1, this.#sums);
+    this.#answers.log = null;
     block[at] = end - first;
     this.#open(block, at);
     block[at] = (block[at] as number) | (this.#sums.least() << 12);
@@ -166,7 +169,7 @@ export class Search<L, E, S> {
     this.#origins.add(0, 0);
     if (this.#checker.brokenIn(block, at) !== null) this.#failure = { steps: [] };
     this.#next.keep(end - at);
-    return block.slice(at, end);
+    return { record: block.slice(at, end), answers };
   }
 
   /** Chooses the record whose steps are taken next. */
@@ -330,9 +333,9 @@ export class Search<L, E, S> {
   }
 
   /** Repeats the steps that lead to a violation, which another thread may have found. */
-  #trace(first: Int32Array, steps: readonly number[]): Violation<L, S, E> {
+  #trace(first: Settled, steps: readonly number[]): Violation<L, S, E> {
     const taken: Taken[] = [];
-    let record = first;
+    let { record } = first;
     for (const code of steps) {
       this.#wanted = code;
       this.#open(record, 0);
@@ -342,8 +345,8 @@ export class Search<L, E, S> {
     }
     return {
       property: taken.at(-1)?.error ?? this.#checker.firstBroken(record),
-      start: this.#checker.worldOf(first, 0),
-      trace: traceOf(taken, this.#effects, this.#checker),
+      start: this.#checker.worldOf(first.record, 0),
+      trace: traceOf(first, taken, this.#effects, this.#checker),
     };
   }
 }
@@ -352,12 +355,13 @@ export class Search<L, E, S> {
 const TIMEOUT = -1;
 const EXTERNAL = -2;
 
-/** A step that the search has taken again, the record after it, and the answers that followed at once. */
-type Taken = {
+/** A record, and the answers that were added to it at once. */
+type Settled = { readonly record: Int32Array; readonly answers: readonly Answer[] };
+
+/** A step that the search has taken again, and the record after it. */
+type Taken = Settled & {
   readonly event: number;
   readonly cause: number;
-  readonly record: Int32Array;
-  readonly answers: readonly Answer[];
   /** The error that the actor has thrown. */
   readonly error?: string;
 };
@@ -367,20 +371,26 @@ type Taken = {
  * added, and messages are shown as they were sent.
  */
 function traceOf<L, E, S>(
+  first: Settled,
   taken: readonly Taken[],
   effects: Effects<L, E, S>,
   checker: PropertyChecker<L, E, S>,
 ): readonly TraceStep<L, S, E>[] {
   /** A message that was simplified, and what it was. */
   const originals = new Map<number, number>();
-  const steps = taken.flatMap(({ event, cause, record, answers }) => {
-    const step = { event: originals.get(event) ?? event, rest: event, cause, record, sent: null };
-    for (const answer of answers) {
-      if (answer.rest !== answer.event)
-        originals.set(answer.rest, originals.get(answer.event) ?? answer.event);
-    }
-    return [step, ...answers.map((answer) => ({ ...answer, cause: 0, record }))];
-  });
+  const listAnswers = ({ record, answers }: Settled) =>
+    answers.map((answer) => {
+      const event = originals.get(answer.event) ?? answer.event;
+      if (answer.rest !== answer.event) originals.set(answer.rest, event);
+      return { ...answer, event, cause: 0, record };
+    });
+  const steps = [
+    ...listAnswers(first),
+    ...taken.flatMap((step) => [
+      { ...step, event: originals.get(step.event) ?? step.event, rest: step.event, sent: null },
+      ...listAnswers(step),
+    ]),
+  ];
   const needed = new Set<number>();
   const trace: TraceStep<L, S, E>[] = [];
   for (const { event, sent, rest, cause, record } of steps.reverse()) {

@@ -4,7 +4,7 @@ import { Worker, workerData } from 'node:worker_threads';
 import { loadScenario, loadUnderTest } from '../scenario/load.ts';
 import { Barrier, type BarrierMemory, barrierMemory } from './barrier.ts';
 import type { Model } from './model.ts';
-import { PROTOCOLS } from './protocols/index.ts';
+import { PROTOCOLS, type ProtocolSearch } from './protocols/index.ts';
 import type { SearchOptions } from './result.ts';
 import { modelOf as scenarioModel } from './scenario.ts';
 import { Search } from './search.ts';
@@ -12,6 +12,7 @@ import { Search } from './search.ts';
 /** How each thread makes the model: functions cannot be sent to it. */
 export type Recipe =
   | { readonly protocol: string; readonly limits: { readonly [name: string]: number } }
+  | { readonly protocol: string; readonly search: number }
   | { readonly guessed: string }
   | { readonly module: string; readonly name: string };
 
@@ -58,5 +59,6 @@ async function modelOf(recipe: Recipe): Promise<Model> {
   if ('module' in recipe) return (await loadUnderTest(recipe.module))[recipe.name] as Model;
   const protocol = PROTOCOLS.find(({ name }) => name === recipe.protocol);
   if (protocol === undefined) throw new Error(`there is no protocol "${recipe.protocol}"`);
+  if ('search' in recipe) return (protocol.searches[recipe.search] as ProtocolSearch).createModel();
   return protocol.modelOf(recipe.limits);
 }

@@ -96,3 +96,11 @@ export function build<M extends AnyStateMachine>(
   const implementations = { ...machine.implementations, guards };
   return createMachine(config as never, implementations as never) as unknown as M;
 }
+
+const MAX_MICROSTEPS = 100;
+
+/** Like `build`, for a chart that may be faulty. XState throws if its eventless transitions do not end. */
+export function buildBounded<M extends AnyStateMachine>(config: StateConfig, machine: M): M {
+  const options = { ...(config.options as object | undefined), maxIterations: MAX_MICROSTEPS };
+  return build({ ...config, options }, machine);
+}

@@ -1,7 +1,7 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { messageOf } from '../../util/format.ts';
 import {
-  build,
+  buildBounded,
   configOf,
   listOf,
   type StateConfig,
@@ -25,9 +25,6 @@ export type Mutant<M extends AnyStateMachine> = {
   readonly name: string;
   readonly machine: M;
 };
-
-/** A mutant may loop for ever. XState throws after this many microsteps. */
-const MAX_MICROSTEPS = 100;
 
 /**
  * All mutants of a chart. Each has one change: a transition is removed or has another target; an action of a
@@ -117,8 +114,7 @@ function changed<M extends AnyStateMachine>(
 ): M {
   const config = configOf(machine);
   change(stateConfig(config, node));
-  const options = { ...(config.options as object | undefined), maxIterations: MAX_MICROSTEPS };
-  return build({ ...config, options }, machine);
+  return buildBounded(config, machine);
 }
 
 /** The innermost state to which a transition leads. Without a target, the state in which it stays. */

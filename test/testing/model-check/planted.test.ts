@@ -1,10 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { replay } from '../../../src/testing/model-check/replay.ts';
-import { SOAK } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
-describe.each(PLANTED.filter(({ isLong }) => SOAK || !isLong))('$name', ({ model, property, steps }) => {
+describe.each(PLANTED)('$name', ({ model, property, steps }) => {
   it(`is found in ${steps} steps, and a test can repeat them`, () => {
     const subject = model();
     const found = check(subject, { maxStates: 500_000 });

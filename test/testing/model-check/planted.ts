@@ -1,12 +1,14 @@
 import { assign } from 'xstate';
+import { chartActions } from '../../../machines/chart.ts';
 import { ownershipMachine } from '../../../machines/durable/ownership.machine.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { decide } from '../../../machines/raft/context.ts';
 import { isCandidateUpToDate, mayVoteFor } from '../../../machines/raft/election.ts';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { termAt } from '../../../machines/raft/log.ts';
+import type { RaftEffect, RaftEvent } from '../../../machines/raft/events.ts';
+import { lastTerm, termAt } from '../../../machines/raft/log.ts';
 import { acceptRequests } from '../../../machines/raft/proposals.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
+import { persistHardState } from '../../../machines/raft/recovery.ts';
 import { commit, majorityHoldsEntryOfThisTerm, planTurn } from '../../../machines/raft/replication.ts';
 import { siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
@@ -14,8 +16,11 @@ import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
 import { ownershipModel } from '../../../src/testing/model-check/protocols/ownership.ts';
-import { type RaftStart, raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
-import type { RaftLimits } from '../../../src/testing/model-check/protocols/raft-world.ts';
+import {
+  createRaftSearch,
+  RAFT_SEARCHES,
+  type RaftSearch,
+} from '../../../src/testing/model-check/protocols/raft-searches.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
 
@@ -26,30 +31,16 @@ export type PlantedBug = {
   readonly property: RegExp;
   /** The fewest steps that show the bug. */
   readonly steps: number;
-  /** Its search is long, and a shorter one covers the same kind of violation. Only the soak runs it. */
-  readonly isLong?: true;
 };
 
+const { effects, guard } = chartActions<RaftContext, RaftEvent, RaftEffect>();
+
 type Parts = Parameters<typeof raftMachine.provide>[0];
-/** Nothing happens to a cluster of three nodes. */
-export const NONE: RaftLimits = {
-  nodes: 3,
-  deposed: 0,
-  timeouts: 0,
-  heartbeats: 0,
-  writes: 0,
-  reads: 0,
-  crashes: 0,
-  'lost-disks': 0,
-  changes: 0,
+/** One of the searches that `actorum check raft` runs without options. */
+const raft = (title: string, parts: Parts) => () => {
+  const search = RAFT_SEARCHES.find(({ name }) => name === title) as RaftSearch;
+  return createRaftSearch(search, raftMachine.provide(parts) as typeof raftMachine) as Model;
 };
-const raft = (limits: Partial<RaftLimits>, parts: Parts, start?: RaftStart) => () =>
-  raftModel(
-    { ...NONE, ...limits },
-    raftMachine.provide(parts) as typeof raftMachine,
-    start,
-  ) as unknown as Model;
-const noOp = (term: number): Entry => ({ term, op: null, origin: null, number: 0, bytes: 1 });
 const withoutOldVoters = (context: RaftContext): RaftContext => ({
   ...context,
   membership: { ...context.membership, outgoing: [] },
@@ -59,136 +50,124 @@ const as = <T>(value: unknown) => value as T;
 export const PLANTED: readonly PlantedBug[] = [
   {
     name: 'a node votes for two candidates of a term',
-    model: raft(
-      { timeouts: 2 },
-      {
-        guards: { mayVoteFor: ({ context, event }) => isCandidateUpToDate(context, as(event)) },
-        actions: {
-          recordVote: assign(({ event }) => ({
-            votedFor: as<{ from: string }>(event).from,
-            decided: decide({}),
-          })) as never,
-        },
+    model: raft('rival candidates', {
+      guards: { mayVoteFor: ({ context, event }) => isCandidateUpToDate(context, as(event)) },
+      actions: {
+        recordVote: assign(({ event }) => ({
+          votedFor: as<{ from: string }>(event).from,
+          decided: decide({}),
+        })) as never,
       },
-    ),
+    }),
     property: /Election Safety/,
     steps: 10,
   },
   {
     name: 'a vote is not on disk, and a crash makes the node forget it',
-    model: raft({ timeouts: 2, crashes: 1 }, { actions: { persistHardState: () => {} } }),
+    model: raft('rival candidates', {
+      actions: { persistHardState: effects((context) => persistHardState({ ...context, votedFor: null })) },
+    }),
     property: /Election Safety/,
     steps: 11,
-    isLong: true,
   },
   {
     name: 'a candidate wins with its own vote',
-    model: raft({ timeouts: 2 }, { guards: { hasMajority: () => true } }),
+    model: raft('rival candidates', { guards: { hasMajority: () => true } }),
     property: /Election Safety/,
     steps: 2,
   },
   {
     name: 'a candidate gets votes although its log lacks entries',
-    model: raft(
-      { timeouts: 2, writes: 1 },
-      {
-        guards: {
-          mayVoteFor: ({ context, event }) =>
-            mayVoteFor({ ...context, log: { ...context.log, length: 0, entries: [] } }, as(event)),
-          isUpToDate: () => true,
-        },
+    model: raft('an election during a write', {
+      guards: {
+        mayVoteFor: ({ context, event }) =>
+          mayVoteFor({ ...context, log: { ...context.log, length: 0, entries: [] } }, as(event)),
+        isUpToDate: () => true,
       },
-    ),
+    }),
     property: /Leader Completeness/,
-    steps: 13,
+    steps: 10,
   },
   {
-    name: 'a follower accepts entries after a gap in its log',
-    model: raft({ timeouts: 1, writes: 1 }, { guards: { matchesLog: () => true } }),
-    property: /./,
-    steps: 15,
+    name: 'the longest log wins an election, whatever its last term',
+    model: raft('a longer log from an older term', {
+      guards: {
+        mayVoteFor: guard('vote.request', (context, event) =>
+          mayVoteFor(context, { ...event, lastTerm: lastTerm(context.log) }),
+        ),
+      },
+    }),
+    property: /Leader Completeness/,
+    steps: 9,
+  },
+  {
+    name: 'a follower stores no entries, which already shows before the search begins',
+    model: raft('a deposed leader', { actions: { persistLog: effects(() => []) } }),
+    property: /Persistence/,
+    steps: 1,
+  },
+  {
+    name: 'a follower accepts entries without comparing the one before them',
+    model: raft('the repair of a conflicting log', { guards: { matchesLog: () => true } }),
+    property: /Log Matching/,
+    steps: 2,
   },
   {
     name: 'a leader serves reads without asking whether it still leads',
-    model: raft(
-      { timeouts: 2, reads: 1 },
-      {
-        actions: {
-          planTurnWithReads: assign(({ context }: { context: RaftContext }) => {
-            const plan = planTurn({ ...context, reads: { ...context.reads, waiting: [] } }, true);
-            const { round, waiting } = context.reads;
-            const confirmed =
-              waiting.length === 0 ? [] : [{ round, index: context.commitIndex, reads: waiting }];
-            return { ...plan, decided: { ...plan.decided, confirmed } };
-          }) as never,
-        },
+    model: raft('a deposed leader', {
+      actions: {
+        planTurnWithReads: assign(({ context }: { context: RaftContext }) => {
+          const plan = planTurn({ ...context, reads: { ...context.reads, waiting: [] } }, true);
+          const { round, waiting } = context.reads;
+          const confirmed =
+            waiting.length === 0 ? [] : [{ round, index: context.commitIndex, reads: waiting }];
+          return { ...plan, decided: { ...plan.decided, confirmed } };
+        }) as never,
       },
-    ),
-    property: /ReadIndex/,
-    steps: 18,
-    isLong: true,
+    }),
+    property: /linearizable/,
+    steps: 1,
   },
   {
     name: 'a deposed leader counts the forwarded read of a node that has lost its disk',
-    model: raft(
-      { deposed: 1, reads: 1, 'lost-disks': 1 },
-      {
-        actions: {
-          acceptRequests: assign(({ context, event }) => {
-            const proposal = as<Parameters<typeof acceptRequests>[1]>(event);
-            const reads = proposal.reads.map(({ needsRound: _, ...read }) => read);
-            return acceptRequests(as(context), { ...proposal, reads });
-          }) as never,
-        },
+    model: raft('a read after a lost disk', {
+      actions: {
+        acceptRequests: assign(({ context, event }) => {
+          const proposal = as<Parameters<typeof acceptRequests>[1]>(event);
+          const reads = proposal.reads.map(({ needsRound: _, ...read }) => read);
+          return acceptRequests(as(context), { ...proposal, reads });
+        }) as never,
       },
-    ),
+    }),
     property: /ReadIndex/,
     steps: 4,
   },
   {
     name: 'while voters change, only the new ones commit',
-    model: raft(
-      { timeouts: 2, changes: 1 },
-      {
-        guards: {
-          majorityHoldsEntryOfThisTerm: ({ context }) =>
-            majorityHoldsEntryOfThisTerm(withoutOldVoters(context)),
-        },
-        actions: {
-          commit: assign(({ context }: { context: RaftContext }) =>
-            commit(withoutOldVoters(context)),
-          ) as never,
-        },
+    model: raft('membership changes at a deposed leader', {
+      guards: {
+        majorityHoldsEntryOfThisTerm: ({ context }) =>
+          majorityHoldsEntryOfThisTerm(withoutOldVoters(context)),
       },
-    ),
+      actions: {
+        commit: assign(({ context }: { context: RaftContext }) => commit(withoutOldVoters(context))) as never,
+      },
+    }),
     property: /State Machine Safety|Leader Completeness/,
-    steps: 14,
-    isLong: true,
+    steps: 2,
   },
   {
-    // The search begins with state (b) of the paper's figure 8, for three nodes.
     name: 'a leader counts the copies of an entry of an earlier term',
-    model: raft(
-      { timeouts: 2 },
-      {
-        guards: {
-          majorityHoldsEntryOfThisTerm: ({ context }) => {
-            const next = Math.min(context.commitIndex + 1, context.log.length);
-            return majorityHoldsEntryOfThisTerm({ ...context, term: termAt(context.log, next) });
-          },
+    model: raft('figure 8 of the paper', {
+      guards: {
+        majorityHoldsEntryOfThisTerm: ({ context }) => {
+          const next = Math.min(context.commitIndex + 1, context.log.length);
+          return majorityHoldsEntryOfThisTerm({ ...context, term: termAt(context.log, next) });
         },
       },
-      {
-        disks: {
-          n1: { term: 2, votedFor: null, entries: [noOp(1)] },
-          n2: { term: 2, votedFor: 'n2', entries: [noOp(2)] },
-        },
-        settings: { maxMessageBytes: 1 },
-      },
-    ),
+    }),
     property: /Leader Completeness/,
-    steps: 15,
-    isLong: true,
+    steps: 12,
   },
   {
     name: 'a node says that a write was refused, although a leader has it',

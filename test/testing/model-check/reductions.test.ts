@@ -2,24 +2,20 @@ import { describe, expect, it } from 'vitest';
 import { check } from '../../../src/testing/model-check/check.ts';
 import type { Model, World } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
-import { raftModel } from '../../../src/testing/model-check/protocols/raft.ts';
+import { raftModel } from '../../../src/testing/model-check/protocols/raft-searches.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
-import { NONE } from './planted.ts';
 
 // A reduction may leave out steps and messages, but no state of the actors. So each search must see the same states as the search
 // without reductions, apart from exchanged names.
 
 const MODELS: readonly (readonly [name: string, model: () => Model])[] = [
-  ['an election', () => raftModel({ ...NONE, timeouts: 1 }) as unknown as Model],
-  ['two elections of two nodes', () => raftModel({ ...NONE, nodes: 2, timeouts: 2 }) as unknown as Model],
-  [
-    'a crash of two nodes',
-    () => raftModel({ ...NONE, nodes: 2, timeouts: 1, crashes: 1 }) as unknown as Model,
-  ],
-  ['a read of two nodes', () => raftModel({ ...NONE, nodes: 2, timeouts: 1, reads: 1 }) as unknown as Model],
+  ['an election', () => raftModel({ timeouts: 1 }) as unknown as Model],
+  ['two elections of two nodes', () => raftModel({ nodes: 2, timeouts: 2 }) as unknown as Model],
+  ['a crash of two nodes', () => raftModel({ nodes: 2, timeouts: 1, crashes: 1 }) as unknown as Model],
+  ['a read of two nodes', () => raftModel({ nodes: 2, timeouts: 1, reads: 1 }) as unknown as Model],
   ['requests', () => requestsModel({ nodes: 2, writes: 2, elections: 1 }) as unknown as Model],
   ['a session', () => sessionModel({ nodes: 3, writes: 1, reads: 1, crashes: 1 }) as unknown as Model],
   ['gossip', () => gossipModel({ nodes: 2, writes: 2, rounds: 1 }) as unknown as Model],

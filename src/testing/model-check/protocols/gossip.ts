@@ -222,17 +222,24 @@ export function gossipModel(
             ) === String(shared.current)
           );
         },
+        witness: { name: 'two concurrent writes', holds: ({ shared }) => shared.current.length > 1 },
       },
       ...(limits.writes < 2 ? [] : [CONCURRENT]),
       {
         kind: 'eventually',
-        name: 'all nodes have the same versions',
-        holds: ({ actors, shared }) =>
-          shared.writes === 0 &&
-          new Set(Object.values(actors).map(({ versions }) => JSON.stringify(versions))).size === 1,
+        name: 'all nodes have the same versions, if every message arrives',
+        holds: ({ actors, shared }) => shared.writes === 0 && haveSameVersions(actors),
+        witness: {
+          name: 'two nodes with different versions',
+          holds: ({ actors }) => !haveSameVersions(actors),
+        },
       },
     ],
   };
+}
+
+function haveSameVersions(actors: { readonly [name: string]: Node }): boolean {
+  return new Set(Object.values(actors).map(({ versions }) => JSON.stringify(versions))).size === 1;
 }
 
 function itemOf({ versions }: Node): Item {

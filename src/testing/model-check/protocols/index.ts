@@ -1,7 +1,7 @@
 import type { Model } from '../model.ts';
 import { gossipModel } from './gossip.ts';
-import { ownershipModel } from './ownership.ts';
-import { raftModel } from './raft.ts';
+import { OWNERSHIP_SEARCHES, ownershipModel } from './ownership.ts';
+import { createRaftSearch, RAFT_SEARCHES, raftModel } from './raft-searches.ts';
 import { requestsModel } from './requests.ts';
 import { sessionModel } from './session.ts';
 
@@ -14,14 +14,23 @@ export type Limit = {
   readonly help: string;
 };
 
+/** One of the searches that together check a protocol. */
+export type ProtocolSearch = {
+  /** The situation that it explores. */
+  readonly name: string;
+  /** What may happen in it. */
+  readonly limits: { readonly [name: string]: number };
+  readonly createModel: () => Model;
+};
+
 /** A built-in protocol that `actorum check` can explore. */
 export type Protocol = {
   readonly name: string;
   readonly purpose: string;
   readonly limits: { readonly [name: string]: Limit };
   readonly modelOf: (limits: { readonly [name: string]: number }) => Model;
-  /** Additional searches to run if the user sets no bounds. Each entry overrides some of the defaults. */
-  readonly furtherSearches: readonly { readonly [name: string]: number }[];
+  /** The searches to run if the user sets no bounds. Without any, one search runs with the usual bounds. */
+  readonly searches: readonly ProtocolSearch[];
 };
 
 function protocol<const N extends string>(
@@ -29,9 +38,9 @@ function protocol<const N extends string>(
   purpose: string,
   limits: { readonly [name in N]: Limit },
   modelOf: (limits: { readonly [name in N]: number }) => Model<never, never, never>,
-  furtherSearches: Protocol['furtherSearches'] = [],
+  searches: readonly ProtocolSearch[] = [],
 ): Protocol {
-  return { name, purpose, limits, modelOf: modelOf as never, furtherSearches };
+  return { name, purpose, limits, modelOf: modelOf as never, searches };
 }
 
 const nodes = (usual: number, most: number) => ({ least: 1, usual, most, help: 'number of nodes' });
@@ -54,9 +63,14 @@ export const PROTOCOLS: readonly Protocol[] = [
         help: 'leader heartbeats and quorum checks',
       },
       changes: { usual: 0, most: 2, help: 'removals of voters by an operator' },
+      transfers: { usual: 0, most: 2, help: 'leadership transfers' },
     },
     raftModel as never,
-    [{ deposed: 1, timeouts: 0, writes: 0, reads: 1, 'lost-disks': 1 }],
+    RAFT_SEARCHES.map((search) => ({
+      name: search.name,
+      limits: { nodes: 3, ...search.limits },
+      createModel: () => createRaftSearch(search) as Model,
+    })),
   ),
   protocol(
     'requests',
@@ -111,6 +125,10 @@ export const PROTOCOLS: readonly Protocol[] = [
       duplicates: { usual: 0, most: 9, help: 'delayed duplicate statements' },
     },
     ownershipModel as never,
-    [{ partitions: 1, writes: 1, reads: 2, promotions: 1, timeouts: 0 }],
+    Object.entries(OWNERSHIP_SEARCHES).map(([name, limits]) => ({
+      name,
+      limits,
+      createModel: () => ownershipModel(limits) as Model,
+    })),
   ),
 ];

@@ -37,6 +37,24 @@ export type OwnershipLimits = {
   readonly duplicates: number;
 };
 
+const TWO_WORKERS = {
+  nodes: 2,
+  partitions: 2,
+  writes: 0,
+  reads: 0,
+  promotions: 0,
+  timeouts: 0,
+  stops: 0,
+  duplicates: 0,
+};
+
+/** What `actorum check ownership` runs without options. */
+export const OWNERSHIP_SEARCHES: { readonly [name: string]: OwnershipLimits } = {
+  'a lease that ends': { ...TWO_WORKERS, writes: 2, timeouts: 1 },
+  'a promoted standby': { ...TWO_WORKERS, partitions: 1, writes: 1, reads: 2, promotions: 1 },
+  'a shutdown and a late statement': { ...TWO_WORKERS, stops: 1, duplicates: 1 },
+};
+
 type Worker = {
   readonly chart: SnapshotFrom<typeof ownershipMachine>;
   /** The number of its session. */
@@ -398,26 +416,59 @@ function isBalanced(actors: Actors): boolean {
   );
 }
 
+/** Whether two workers are committing the same next value of one counter. */
+function hasRivalCommits(actors: Actors): boolean {
+  const writers = Object.values(actors).filter((one): one is Worker => 'chart' in one && one.isCommitting);
+  return (actors[DATABASE] as Database).partitions.some(
+    ({ counter }, index) => writers.filter(({ cache }) => cache[index] === counter + 1).length > 1,
+  );
+}
+
 const PROPERTIES: readonly Property<Local, Shared, Event>[] = [
   {
     kind: 'always',
     name: 'no read is older than what a client had seen before it began',
     holds: ({ shared }) => !shared.hasStaleRead,
+    witness: {
+      name: 'a read that can reach a replaced server which lacks a write',
+      holds: ({ actors, shared }) => {
+        const { replaced } = actors[DATABASE] as Database;
+        return shared.reads > 0 && replaced !== null && replaced.total < shared.seen;
+      },
+    },
   },
   {
     kind: 'always',
     name: 'no commit overwrites a step that its worker has not seen',
     holds: ({ actors }) => !(actors[DATABASE] as Database).hasOverwritten,
+    witness: {
+      name: 'two workers that commit to one partition',
+      holds: ({ actors }) => hasRivalCommits(actors),
+    },
   },
   {
     kind: 'always',
     name: 'no two workers with a lease run the same partition',
     holds: ({ actors }) => new Set(heldIn(actors).flat()).size === heldIn(actors).flat().length,
+    witness: {
+      name: 'two workers with a lease, and a partition that has changed its owner',
+      holds: ({ actors }) => {
+        const { sessions, partitions } = actors[DATABASE] as Database;
+        return sessions.length > 1 && partitions.some(({ epoch }) => epoch > 1);
+      },
+    },
   },
   {
     kind: 'eventually',
     name: 'after the last fault, the running workers share all partitions evenly',
     holds: ({ actors, shared }) =>
       shared.timeouts + shared.stops + (actors[DATABASE] as Database).promotions === 0 && isBalanced(actors),
+    witness: {
+      name: 'a worker with two partitions more than another',
+      holds: ({ actors }) => {
+        const counts = heldIn(actors).map((held) => held.length);
+        return Math.max(...counts) - Math.min(...counts) > 1;
+      },
+    },
   },
 ];

@@ -4,7 +4,7 @@ import type { RequestEvent, Submission } from '../../../../machines/requests/eve
 import { requestMachine } from '../../../../machines/requests/request.machine.ts';
 import { Origins } from '../../../replica/raft/origins.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
+import type { ExternalEvent, Model, Outcome, Property, Sent, Witness } from '../model.ts';
 import { stateText, symmetries } from '../model.ts';
 
 /**
@@ -164,14 +164,25 @@ export function requestsModel(
 }
 
 const PROPERTIES: readonly Property<Local, RequestWorld, Event>[] = [
-  everyWrite('a write is applied at most once', ({ applied }) => applied <= 1),
+  everyWrite('a write is applied at most once', ({ applied }) => applied <= 1, {
+    name: 'a log with two copies of a write',
+    holds: ({ actors }) => {
+      const { entries } = actors[LOG] as Log;
+      return new Set(entries.map(({ origin, number }) => `${origin?.node} ${number}`)).size < entries.length;
+    },
+  }),
   everyWrite(
     'a write that was refused is never applied',
     ({ applied, outcome }) => outcome !== 'refused' || applied === 0,
+    someWrite(
+      'a write that is applied, but misses its deadline',
+      ({ applied, outcome }) => outcome === 'unknown' && applied > 0,
+    ),
   ),
   everyWrite(
     'a write that was acknowledged is applied',
     ({ applied, outcome }) => outcome !== 'answered' || applied === 1,
+    someWrite('an acknowledged write', ({ outcome }) => outcome === 'answered'),
   ),
   {
     kind: 'sometimes',
@@ -180,8 +191,16 @@ const PROPERTIES: readonly Property<Local, RequestWorld, Event>[] = [
   },
 ];
 
-function everyWrite(name: string, holds: (write: Write) => boolean): Property<Local, RequestWorld, Event> {
-  return { kind: 'always', name, holds: ({ shared }) => writesOf(shared).every(holds) };
+function everyWrite(
+  name: string,
+  holds: (write: Write) => boolean,
+  witness: Witness<Local, RequestWorld, Event>,
+): Property<Local, RequestWorld, Event> {
+  return { kind: 'always', name, holds: ({ shared }) => writesOf(shared).every(holds), witness };
+}
+
+function someWrite(name: string, holds: (write: Write) => boolean): Witness<Local, RequestWorld, Event> {
+  return { name, holds: ({ shared }) => writesOf(shared).some(holds) };
 }
 
 function outcomeOf(state: Chart['value']): RequestOutcome {

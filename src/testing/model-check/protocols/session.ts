@@ -214,6 +214,11 @@ export function sessionModel(
         kind: 'always',
         name: 'a client reads its writes, and never an older state than before',
         holds: ({ shared }) => !shared.isStale,
+        witness: {
+          name: 'a read at a node that lacks what the client has seen',
+          holds: ({ actors, shared: { open } }) =>
+            open !== null && (actors[open.at] as Node).applied < open.least,
+        },
       },
       { kind: 'sometimes', name: 'a read is served', holds: ({ shared }) => shared.hasRead },
     ],

@@ -1,0 +1,198 @@
+import type { Property, Witness, World } from '../model.ts';
+import { entriesOf, type Mark, markOf, type NodeEvent, type RaftNode } from './raft-node.ts';
+import {
+  ELECTION_SAFETY,
+  LINEARIZABILITY,
+  type RaftLimits,
+  type RaftWorld,
+  READ_INDEX,
+  STATE_MACHINE_SAFETY,
+} from './raft-world.ts';
+
+/** Raft's guarantees (paper figures 2 and 3, thesis section 6.4), each with its witness. */
+
+type Cluster = World<RaftNode, RaftWorld, NodeEvent>;
+export type RaftProperty = Property<RaftNode, RaftWorld, NodeEvent>;
+
+/** What the properties read of a node. Both logs begin at index 1, also after a compaction. */
+type Facts = {
+  readonly node: RaftNode;
+  readonly context: RaftNode['snapshot']['context'];
+  readonly leads: boolean;
+  readonly log: readonly Mark[];
+  readonly stored: readonly Mark[];
+};
+
+/** One state of a node occurs in thousands of states of the cluster. */
+const knownFacts = new WeakMap<RaftNode, Facts>();
+
+function factsOf(node: RaftNode): Facts {
+  const known = knownFacts.get(node);
+  if (known !== undefined) return known;
+  const { snapshot, state, disk } = node;
+  const { context } = snapshot;
+  const facts = {
+    node,
+    context,
+    leads: snapshot.matches('leader'),
+    log: [...state.slice(0, context.log.base.index), ...entriesOf(context.log)].map(markOf),
+    stored: [...disk.state.slice(0, disk.base.index), ...disk.entries].map(markOf),
+  };
+  knownFacts.set(node, facts);
+  return facts;
+}
+
+const nodesOf = ({ actors }: Cluster) => Object.values(actors).map(factsOf);
+
+function someNode(test: (facts: Facts, world: RaftWorld) => boolean): (cluster: Cluster) => boolean {
+  return (cluster) => nodesOf(cluster).some((facts) => test(facts, cluster.shared));
+}
+
+function everyNode(test: (facts: Facts, world: RaftWorld) => boolean): (cluster: Cluster) => boolean {
+  return (cluster) => nodesOf(cluster).every((facts) => test(facts, cluster.shared));
+}
+
+function somePair(cluster: Cluster, test: (one: Facts, other: Facts) => boolean): boolean {
+  const nodes = nodesOf(cluster);
+  return nodes.some((one, i) => nodes.some((other, j) => i < j && test(one, other)));
+}
+
+const isEqual = (mark: Mark, other: Mark | undefined) => mark[0] === other?.[0] && mark[1] === other[1];
+const hasAll = (log: readonly Mark[], { committed }: RaftWorld) =>
+  committed.every(({ mark }, i) => isEqual(mark, log[i]));
+const hasCampaigned = ({ context }: Facts) => context.votedFor === context.settings.id;
+
+/** Whether the logs are equal up to the last entry that has the same index and term in both. */
+function matches({ log }: Facts, { log: other }: Facts): boolean {
+  const last = log.findLastIndex((mark, i) => mark[0] === other[i]?.[0]);
+  return log.every((mark, i) => i > last || isEqual(mark, other[i]));
+}
+
+/** A property of the past, which `record` checks. */
+function unbroken(name: string, witness: Witness<RaftNode, RaftWorld, NodeEvent>): RaftProperty {
+  return { kind: 'always', name, holds: ({ shared }) => shared.broken !== name, witness };
+}
+
+const SAFETY: readonly RaftProperty[] = [
+  unbroken(ELECTION_SAFETY, {
+    name: 'two candidates in one term',
+    holds: (cluster) =>
+      somePair(
+        cluster,
+        (one, other) => one.context.term === other.context.term && hasCampaigned(one) && hasCampaigned(other),
+      ),
+  }),
+  {
+    kind: 'always',
+    name: 'Log Matching: equal index and term mean equal logs up to there',
+    holds: (cluster) => !somePair(cluster, (one, other) => !matches(one, other)),
+    witness: {
+      name: 'two logs with different entries at one index',
+      holds: (cluster) =>
+        somePair(cluster, (one, other) => one.log.some((mark, i) => !isEqual(mark, other.log[i] ?? mark))),
+    },
+  },
+  {
+    kind: 'always',
+    name: 'Leader Completeness: a leader has every entry that was committed in an earlier term',
+    holds: everyNode(
+      ({ leads, context, log }, { committed }) =>
+        !leads || committed.every(({ mark, inTerm }, i) => inTerm > context.term || isEqual(mark, log[i])),
+    ),
+    witness: {
+      name: 'a candidate that lacks a committed entry',
+      holds: someNode(({ node, log }, world) => !hasAll(log, world) && node.snapshot.matches('candidate')),
+    },
+  },
+  unbroken(STATE_MACHINE_SAFETY, {
+    name: 'a log that conflicts with a committed entry',
+    holds: someNode(({ log }, { committed }) =>
+      committed.some(({ mark }, i) => !isEqual(mark, log[i] ?? mark)),
+    ),
+  }),
+  unbroken(LINEARIZABILITY, {
+    name: 'an answer to a read that began after a write had completed',
+    holds: ({ shared: { operations } }) => {
+      const answered = operations.filter(({ until }) => until !== null);
+      const writes = answered.filter(({ kind }) => kind === 'write');
+      return answered.some(
+        ({ kind, since }) => kind === 'read' && writes.some(({ until }) => (until as number) <= since),
+      );
+    },
+  }),
+  unbroken(READ_INDEX, {
+    name: 'a read at a leader that has not applied a committed entry',
+    holds: someNode(({ node, context: { reads } }, { readIndexes }) => {
+      const isAhead = ({ number }: { number: number }) => node.state.length < (readIndexes[number - 1] ?? 0);
+      return reads.waiting.some(isAhead) || reads.pending.some((round) => round.reads.some(isAhead));
+    }),
+  }),
+];
+
+const DURABILITY: RaftProperty = {
+  kind: 'always',
+  name: 'Durability: a committed entry is on the disks of a majority',
+  holds: (cluster) => {
+    const nodes = nodesOf(cluster);
+    return 2 * nodes.filter(({ stored }) => hasAll(stored, cluster.shared)).length > nodes.length;
+  },
+  witness: {
+    name: 'a disk that lacks a committed entry',
+    holds: someNode(({ stored }, world) => !hasAll(stored, world)),
+  },
+};
+
+const PERSISTENCE: RaftProperty = {
+  kind: 'always',
+  name: 'Persistence: a node stores its term, its vote and its log before it responds',
+  holds: everyNode(({ node: { disk }, context, leads, log, stored }) => {
+    if (disk.term !== context.term || disk.votedFor !== context.votedFor) return false;
+    return leads || (log.length === stored.length && log.every((mark, i) => isEqual(mark, stored[i])));
+  }),
+  witness: {
+    name: 'a follower with a vote and an entry',
+    holds: someNode(({ leads, context, log }) => !leads && context.votedFor !== null && log.length > 0),
+  },
+};
+
+/** The properties of the kind `always` that apply within these limits. */
+export function invariantsOf(limits: RaftLimits): readonly RaftProperty[] {
+  return [
+    ...SAFETY,
+    ...(limits.changes + limits['lost-disks'] === 0 ? [DURABILITY] : []),
+    // A search with crashes goes on to show the harm, such as two leaders.
+    ...(limits.crashes === 0 ? [PERSISTENCE] : []),
+  ];
+}
+
+const goal = (name: string, holds: RaftProperty['holds']): RaftProperty => ({
+  kind: 'sometimes',
+  name,
+  holds,
+});
+
+const answerTo = (kind: 'write' | 'read') =>
+  goal(`a ${kind} is answered`, ({ shared }) =>
+    shared.operations.some((one) => one.kind === kind && one.until !== null),
+  );
+
+/** Progress that a search can demand. A cluster that does nothing would satisfy every invariant. */
+export const GOALS = {
+  leader: goal('a node leads', ({ shared }) => Object.keys(shared.leaders).length > 0),
+  write: answerTo('write'),
+  read: answerTo('read'),
+  successor: goal('a second node leads', ({ shared }) => new Set(Object.values(shared.leaders)).size > 1),
+  catchUp: goal(
+    'every node catches up with the leader',
+    everyNode(
+      ({ node, log }, { committed }) =>
+        node.state.length === committed.length && log.length === committed.length,
+    ),
+  ),
+  change: goal('a membership change completes', (cluster) =>
+    nodesOf(cluster).some(
+      ({ node, context }, _, all) =>
+        node.snapshot.matches({ leader: 'serving' }) && context.membership.voters.length < all.length,
+    ),
+  ),
+};

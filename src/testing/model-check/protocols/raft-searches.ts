@@ -1,0 +1,221 @@
+import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
+import { DEFAULT_LIMITS, REPEATED_BYTES } from '../../../../machines/raft/settings.ts';
+import type { Outcome, Sent } from '../model.ts';
+import { createCluster, type RaftModel } from './raft.ts';
+import type { NodeEvent, RaftNode } from './raft-node.ts';
+import { type Stage, startAfter } from './raft-prelude.ts';
+import { GOALS, type RaftProperty } from './raft-properties.ts';
+import { NO_EVENTS, type RaftLimits } from './raft-world.ts';
+
+/**
+ * A search that begins where one of Raft's rules is about to matter. Figure 8 needs four elections, and a search from
+ * a new cluster cannot finish that many.
+ */
+export type RaftSearch = {
+  readonly name: string;
+  readonly prelude?: readonly Stage[];
+  /** What may happen after the prelude. */
+  readonly limits: Partial<RaftLimits>;
+  /** Nodes that take no part after the prelude. */
+  readonly stopped?: readonly string[];
+  /** The nodes that get a leader's entries after the prelude. Default: all. The others still take part in elections. */
+  readonly replicas?: readonly string[];
+  /** Turns off `isDead` and `remainder`. Both assume that the chart ignores outdated messages, which this search tests. */
+  readonly keepsOutdated?: true;
+  readonly writeBytes?: number;
+  readonly goals?: readonly RaftProperty[];
+};
+
+const N1_LEADS: Stage = { node: 'n1', event: 'campaign' };
+const N1_WRITES_ALONE: Stage = { node: 'n1', event: 'write', reaches: [] };
+const N1_RESTARTS: Stage = { node: 'n1', event: 'crash' };
+const N2_TAKES_OVER: Stage = { node: 'n2', event: 'campaign', reaches: ['n3'] };
+const N2_WRITES: Stage = { node: 'n2', event: 'write', reaches: ['n3'] };
+const N2_RESTARTS: Stage = { node: 'n2', event: 'crash' };
+
+/** What `actorum check raft` runs without options. */
+export const RAFT_SEARCHES: readonly RaftSearch[] = [
+  { name: 'rival candidates', limits: { timeouts: 2, crashes: 1 }, replicas: [], goals: [GOALS.leader] },
+  { name: 'a vote after the election', limits: { timeouts: 2 } },
+  { name: 'a third candidate', limits: { timeouts: 3 }, replicas: [] },
+  { name: 'a leader that steps down', limits: { timeouts: 2, heartbeats: 2 }, replicas: [] },
+  {
+    name: 'votes from an earlier term',
+    prelude: [{ ...N1_LEADS, until: 'vote.response', staysInFlight: true }],
+    limits: { timeouts: 2 },
+    replicas: [],
+    keepsOutdated: true,
+  },
+  {
+    name: 'reordered entries',
+    prelude: [N1_LEADS],
+    limits: { writes: 2, heartbeats: 1 },
+    stopped: ['n3'],
+    keepsOutdated: true,
+    goals: [GOALS.write],
+  },
+  { name: 'a crash during a write', prelude: [N1_LEADS], limits: { writes: 1, crashes: 1 } },
+  {
+    name: 'an election during a write',
+    prelude: [N1_LEADS],
+    limits: { writes: 1, timeouts: 1 },
+    goals: [GOALS.successor],
+  },
+  {
+    name: 'a longer log from an older term',
+    prelude: [
+      N1_LEADS,
+      N1_WRITES_ALONE,
+      N1_WRITES_ALONE,
+      N1_RESTARTS,
+      { node: 'n2', event: 'campaign', until: 'append.request', staysInFlight: true },
+    ],
+    limits: { timeouts: 1 },
+    goals: [GOALS.catchUp],
+  },
+  {
+    name: 'figure 8 of the paper',
+    prelude: [
+      N1_LEADS,
+      N1_WRITES_ALONE,
+      N1_RESTARTS,
+      { ...N2_TAKES_OVER, until: 'append.request' },
+      N2_RESTARTS,
+      { ...N1_LEADS, until: 'append.request', staysInFlight: true },
+    ],
+    limits: { timeouts: 1 },
+    replicas: ['n3'],
+    // The write of term 1 travels without the entry of term 3.
+    writeBytes: DEFAULT_LIMITS.maxMessageBytes,
+  },
+  {
+    name: 'the repair of a conflicting log',
+    prelude: [
+      N1_LEADS,
+      N1_WRITES_ALONE,
+      N1_WRITES_ALONE,
+      N2_TAKES_OVER,
+      N2_WRITES,
+      N2_RESTARTS,
+      N2_TAKES_OVER,
+    ],
+    limits: { heartbeats: 2 },
+    stopped: ['n3'],
+    keepsOutdated: true,
+    // A repeated probe carries the commit index, but no entries.
+    writeBytes: REPEATED_BYTES,
+    goals: [GOALS.catchUp],
+  },
+  {
+    name: 'a deposed leader',
+    prelude: [N1_LEADS, { node: 'n1', event: 'read', staysInFlight: true }, N2_TAKES_OVER, N2_WRITES],
+    limits: { writes: 1, reads: 1, heartbeats: 1 },
+    stopped: ['n2'],
+    keepsOutdated: true,
+  },
+  {
+    name: 'a read at a new leader',
+    prelude: [N1_LEADS, { node: 'n1', event: 'write', reaches: ['n2'] }, N2_RESTARTS],
+    limits: { timeouts: 1, reads: 1 },
+    stopped: ['n1'],
+    goals: [GOALS.read],
+  },
+  {
+    name: 'two nodes of five',
+    prelude: [N1_LEADS, { node: 'n3', event: 'campaign', reaches: ['n4', 'n5'] }],
+    limits: { nodes: 5, timeouts: 1, writes: 1, reads: 1, crashes: 1 },
+    stopped: ['n3', 'n4', 'n5'],
+  },
+  { name: 'two nodes of four', prelude: [N1_LEADS], limits: { nodes: 4, writes: 1 }, stopped: ['n3', 'n4'] },
+  { name: 'rivals among four nodes', limits: { nodes: 4, timeouts: 2 }, replicas: [] },
+  {
+    name: 'a snapshot for a conflicting log',
+    prelude: [
+      N1_LEADS,
+      N1_WRITES_ALONE,
+      N2_TAKES_OVER,
+      { node: 'n2', event: 'checkpoint.requested', reaches: [] },
+    ],
+    limits: { heartbeats: 1, writes: 1, crashes: 1 },
+    stopped: ['n3'],
+    keepsOutdated: true,
+    goals: [GOALS.catchUp],
+  },
+  {
+    name: 'a late snapshot',
+    prelude: [
+      N1_LEADS,
+      { node: 'n1', event: 'write', reaches: ['n3'], staysInFlight: true },
+      { node: 'n1', event: 'checkpoint.requested', reaches: [] },
+    ],
+    limits: { heartbeats: 1, writes: 1 },
+    stopped: ['n3'],
+    keepsOutdated: true,
+  },
+  { name: 'a leadership transfer', prelude: [N1_LEADS], limits: { transfers: 1 }, goals: [GOALS.successor] },
+  {
+    name: 'an election during a membership change',
+    prelude: [N1_LEADS],
+    limits: { changes: 1, timeouts: 1 },
+    replicas: ['n2'],
+    goals: [GOALS.change],
+  },
+  {
+    name: 'membership changes at a deposed leader',
+    prelude: [N1_LEADS, N2_TAKES_OVER],
+    limits: { changes: 2, timeouts: 1, crashes: 1 },
+    stopped: ['n2', 'n3'],
+  },
+  {
+    name: 'an election after a lost disk',
+    prelude: [N1_LEADS, { node: 'n1', event: 'write', reaches: ['n3'] }],
+    limits: { timeouts: 1, 'lost-disks': 1, crashes: 1 },
+    stopped: ['n1'],
+    replicas: [],
+  },
+  {
+    name: 'a read after a lost disk',
+    ...planSearch({ ...NO_EVENTS, deposed: 1, reads: 1, 'lost-disks': 1 }),
+  },
+];
+
+/** The search for the limits that a user has chosen. */
+function planSearch(limits: RaftLimits): Omit<RaftSearch, 'name'> {
+  const first: Stage = { ...N1_LEADS, staysInFlight: true };
+  if (limits.deposed > 0 && limits.nodes > 1) {
+    const reaches = Array.from({ length: limits.nodes - 2 }, (_, i) => `n${i + 3}`);
+    return { limits, prelude: [first, { ...N2_TAKES_OVER, reaches }], stopped: ['n2'] };
+  }
+  const goals = [GOALS.leader];
+  if (limits.writes > 0) goals.push(GOALS.write);
+  if (limits.reads > 0) goals.push(GOALS.read);
+  // Before all nodes have the first entry, a node without its disk can start a second cluster (decision 0029).
+  return { limits, goals, prelude: limits['lost-disks'] > 0 ? [first] : [] };
+}
+
+/** @param machine another version of the chart, for tests that plant a bug */
+export function raftModel(limits: Partial<RaftLimits>, machine?: typeof raftMachine): RaftModel {
+  return createRaftSearch(planSearch({ ...NO_EVENTS, ...limits }), machine);
+}
+
+/** @param machine another version of the chart, for tests that plant a bug */
+export function createRaftSearch(search: Omit<RaftSearch, 'name'>, machine?: typeof raftMachine): RaftModel {
+  const { limits, prelude = [], stopped = [], goals = [] } = search;
+  const cluster = createCluster({ ...NO_EVENTS, ...limits }, machine, search.writeBytes);
+  const { model, hasFailed } = startAfter(cluster, prelude);
+  const unreduced: RaftModel = { ...model, isDead: () => false, remainder: (_node, event) => event };
+  if (hasFailed) return unreduced;
+  const { replicas = model.actors } = search;
+  const isDelivered = ({ to, event }: Sent<NodeEvent>) =>
+    !stopped.includes(to) && (event.type !== 'append.request' || replicas.includes(to));
+  const restrict = (outcome: Outcome<RaftNode, NodeEvent>) => ({
+    ...outcome,
+    sent: outcome.sent.filter(isDelivered),
+  });
+  return {
+    ...(search.keepsOutdated ? unreduced : model),
+    start: (id) => restrict(model.start(id)),
+    step: (id, node, event) => (stopped.includes(id) ? [] : model.step(id, node, event).map(restrict)),
+    properties: [...model.properties, ...goals],
+  };
+}

@@ -1,0 +1,131 @@
+import { counted } from '../../util/format.ts';
+import type { CheckResult } from './check.ts';
+import { formatTrace, inParts } from './counterexample.ts';
+import type { Model, Property, World } from './model.ts';
+
+/** The result of `actorum check`: one verdict for all searches of a system. */
+
+export type FinishedSearch = {
+  /** The situation that it explores, if it is one of several. */
+  readonly title?: string;
+  readonly model: Model;
+  /** What may happen in a run. */
+  readonly bounds: string;
+  readonly result: CheckResult;
+};
+
+/** The search with the worst result. A counterexample says more than a goal that was never reached. */
+export function findDecisive<S extends FinishedSearch>(searches: readonly S[]): S {
+  return (
+    searches.find(({ result }) => result.violation !== null) ??
+    searches.find(({ result }) => result.verdict === 'violated') ??
+    searches.find(({ result }) => result.verdict === 'unknown') ??
+    (searches[0] as S)
+  );
+}
+
+/** Several searches as one. A property is exercised if one search has both checked it and reached its witness. */
+export function combine(searches: readonly FinishedSearch[]): CheckResult {
+  const isExercised = (name: string) =>
+    searches.some(
+      ({ model, result }) =>
+        model.properties.some((one) => one.name === name) && !result.unexercised.includes(name),
+    );
+  return {
+    ...findDecisive(searches).result,
+    states: searches.reduce((sum, { result }) => sum + result.states, 0),
+    depth: Math.max(...searches.map(({ result }) => result.depth)),
+    unexercised: listProperties(searches)
+      .map(({ name }) => name)
+      .filter((name) => !isExercised(name)),
+  };
+}
+
+/** The properties of all searches, each once, grouped by kind if there are several searches. */
+function listProperties(searches: readonly FinishedSearch[]): readonly Property[] {
+  const all = searches.flatMap(({ model }) => model.properties);
+  if (searches.length === 1) return all;
+  return [...new Map(all.map((one) => [one.name, one])).values()].sort((a, b) =>
+    a.kind.localeCompare(b.kind),
+  );
+}
+
+/** The combined result for people. @param name the protocol or the scenario */
+export function formatReport(name: string, searches: readonly FinishedSearch[], seconds: number): string {
+  const decisive = findDecisive(searches);
+  const { verdict, property, states, depth, violation } = combine(searches);
+  const time = `(${seconds.toFixed(1)} s)`;
+  const size = `${counted(states, 'state')}, up to ${counted(depth, 'step')} from the start ${time}`;
+  if (verdict === 'holds')
+    return `${name}: ${formatProperties(searches)}\n\n${formatBounds(searches, size)}\n`;
+  if (verdict === 'unknown') {
+    const depths = searches.filter(({ result }) => result.open > 0).map(({ result }) => result.depth);
+    const covered =
+      depths.length > 0
+        ? `Every run of up to ${counted(Math.max(0, Math.min(...depths) - 1), 'step')} is covered.`
+        : 'No state violates a property; the search for runs that break "eventually" was not completed.';
+    return `${name}: no violation so far, but the search was cut off: ${size}
+${covered} See "If the check does not finish" in docs/test-your-actors.md.
+`;
+  }
+  if (violation === null) {
+    const { title, bounds } = decisive;
+    const hint =
+      title === undefined
+        ? 'Is the scenario missing an event?'
+        : `This property does not hold in the search "${title}" (${bounds}).`;
+    return `${name}: never happens: ${property}\nNo reachable state satisfies it: ${size}\n${hint}\n`;
+  }
+  return `${name}: ${formatViolation(decisive)}\n\nSearched ${counted(states, 'state')} ${time}.\n`;
+}
+
+function formatProperties(searches: readonly FinishedSearch[]): string {
+  const { unexercised } = combine(searches);
+  const { builtIn } = findDecisive(searches).model;
+  const properties = listProperties(searches);
+  const row = (label: string, text: string) => `  ${label.padEnd(unexercised.length > 0 ? 15 : 12)}${text}`;
+  const rows = properties.flatMap(({ kind, name, witness }) =>
+    unexercised.includes(name)
+      ? [row('not exercised', name), row('', `  It needs ${witness?.name}.`)]
+      : [row(kind, name)],
+  );
+  let headline = 'all properties hold';
+  if (properties.length === 0 && builtIn) headline = 'no failure, but also no properties';
+  if (unexercised.length > 0)
+    headline = `no violation, but ${counted(unexercised.length, 'property was', 'properties were')} not exercised`;
+  return [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))].join('\n');
+}
+
+function formatBounds(searches: readonly FinishedSearch[], size: string): string {
+  const warning = 'A run beyond these limits may still violate a property.';
+  if (searches.length === 1)
+    return `Explored all reachable states: ${size}\nLimits: ${searches[0]?.bounds}. ${warning}`;
+  const width = Math.max(...searches.map(({ title = '' }) => title.length));
+  const rows = searches.map(({ title = '', bounds }) => `  ${title.padEnd(width)}  ${bounds}`);
+  return [`Explored all reachable states of ${searches.length} searches: ${size}`, ...rows, warning].join(
+    '\n',
+  );
+}
+
+function formatViolation(search: FinishedSearch): string {
+  const [model, result] = inParts(search.model, search.result);
+  const { property, violation, cycle } = result;
+  const { prelude = [] } = model;
+  let what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';
+  if (cycle !== null) what = 'may never happen';
+  const listStates = (heading: string, { actors }: World<unknown, unknown, unknown>) =>
+    [heading, ...model.actors.map((actor) => `      ${actor}  ${model.show(actors[actor])}`)].join('\n');
+  const parts = [`${what}: ${String(property).replace(/\s+/g, ' ')}`];
+  if (search.title !== undefined) parts.push(`Found by the search "${search.title}" (${search.bounds}).`);
+  if (violation !== null && prelude.length > 0) {
+    parts.push(
+      ['Before the search:', ...prelude].join('\n      '),
+      listStates('The search begins here:', violation.start),
+    );
+  }
+  parts.push(formatTrace(model, result) || 'This happens in the initial state.');
+  const last = violation?.trace.at(-1);
+  if (last !== undefined && cycle === null && model.split === undefined)
+    parts.push(listStates('In the end:', last.world));
+  return parts.join('\n\n');
+}

@@ -1,0 +1,58 @@
+import { expect, it } from 'vitest';
+import { check } from '../../../src/testing/model-check/check.ts';
+import type { Model, Property } from '../../../src/testing/model-check/model.ts';
+import { combine, type FinishedSearch, formatReport } from '../../../src/testing/model-check/report.ts';
+import { PLANTED, type PlantedBug } from './planted.ts';
+
+/** A search of one actor that counts to `limit`. */
+function countTo(limit: number, ...properties: Property[]): FinishedSearch {
+  const model: Model = {
+    actors: ['counter'],
+    symmetries: [new Map()],
+    shared: null,
+    start: () => ({ local: 0, sent: [], note: null }),
+    step: (_actor, count) => [{ local: Number(count) + 1, sent: [], note: null }],
+    timeouts: (_actor, count) => (count === limit ? [] : [{ type: 'tick' }]),
+    externalEvents: () => [],
+    record: () => null,
+    view: (count) => count,
+    show: String,
+    isRepeatable: () => false,
+    properties,
+  };
+  return { model, bounds: '', result: check(model) };
+}
+
+const NOT_THREE: Property = {
+  kind: 'always',
+  name: 'the count stays below 3',
+  holds: ({ actors }) => actors.counter !== 3,
+  witness: { name: 'a count of 2', holds: ({ actors }) => actors.counter === 2 },
+};
+
+it('a property is exercised if one of its searches reaches its witness', () => {
+  expect(combine([countTo(1, NOT_THREE), countTo(2, NOT_THREE)]).unexercised).toEqual([]);
+});
+
+it('a search does not exercise a property that it does not check', () => {
+  expect(combine([countTo(1, NOT_THREE), countTo(2)]).unexercised).toEqual([NOT_THREE.name]);
+});
+
+it('a counterexample takes precedence over a goal that an earlier search has missed', () => {
+  const missed = countTo(1, { kind: 'sometimes', name: 'impossible', holds: () => false });
+  expect(combine([missed, countTo(3, NOT_THREE)]).property).toBe(NOT_THREE.name);
+});
+
+it('a check refuses more witnesses than it can track', () => {
+  expect(countTo(1, ...Array(31).fill(NOT_THREE)).result.unexercised).toHaveLength(31);
+  expect(() => countTo(1, ...Array(32).fill(NOT_THREE))).toThrow(/at most 31/);
+});
+
+it('a counterexample of Raft tells its prelude, its steps and the final logs without JSON', () => {
+  const model = (PLANTED.find(({ name }) => name.includes('earlier term')) as PlantedBug).model();
+  const text = formatReport('raft', [{ model, bounds: '', result: check(model) }], 0);
+  expect(text).toContain('n1 gets a write, and reaches no other node.');
+  expect(text).toContain('n2  gets the vote of n3 in term 4');
+  expect(text).toMatch(/In the end:\n.*log \[t1 t1 t3\], commit 2\n +n2 +leader.*log \[t1 t2 t4\]/);
+  expect(text).not.toContain('{');
+});
