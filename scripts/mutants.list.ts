@@ -331,8 +331,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a restart loses the timers of actors in the checkpoint',
     file: 'src/replica/raft/state-items.ts',
-    search: '...(checkpoint === null ? [] : [checkpoint])',
-    replace: "...(checkpoint === null || prefix === 'timers/' ? [] : [checkpoint])",
+    search: 'checkpoint?.reader.scan(prefix, from)',
+    replace: "(prefix === 'timers/' ? null : checkpoint?.reader.scan(prefix, from))",
     test: 'test/testing/simulator/actor-run.test.ts',
     title: 'orders survive kills and partitions, and subscribers see every state',
   },

@@ -6,8 +6,11 @@ export type Bytes = string;
 /** The keys from `from` up to, and without, `to`. Null is the end of the key space. */
 export type KeyRange = { readonly from: Bytes; readonly to: Bytes | null };
 
-/** How a string holds a value that was written as bytes: as JSON text, as other text, or in Base64. */
-export const ENCODINGS = ['json', 'text', 'base64'] as const;
+/**
+ * How a string holds a value that was written as bytes: as JSON text, as other text, or as `Bytes`. Documents in JSON,
+ * such as backups, have Base64 in place of `binary`.
+ */
+export const ENCODINGS = ['json', 'text', 'binary', 'base64'] as const;
 /** @useDeclaredType */
 export type Encoding = (typeof ENCODINGS)[number];
 
@@ -57,6 +60,7 @@ export function overwrite(
 /** Returns a value as HTTP clients see it. Text is a string, and binary data is `{ "$base64": … }`. */
 export function viewOf({ value, encoding }: Content): Json {
   if (encoding === 'json') return JSON.parse(value as string) as Json;
+  if (encoding === 'binary') return { $base64: btoa(value as string) };
   return encoding === 'base64' ? { $base64: value } : value;
 }
 

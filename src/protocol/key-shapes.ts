@@ -1,6 +1,8 @@
 import * as v from 'valibot';
 import { parseJson } from '../../machines/json.ts';
 import { COUNTERS, OPERATORS } from '../../machines/keys/transactions.ts';
+import { ENCODINGS } from '../../machines/keys/values.ts';
+import { isBytes } from './key-bytes.ts';
 import { type Fields, isCount, isFields, isStorable, MAX_LEVELS, storageFault } from './values.ts';
 
 /** The shapes of keys, transactions and leases in log entries, snapshots and backups. */
@@ -17,6 +19,7 @@ export function isWritable({ value, encoding = null, lease = null }: Fields): bo
   if (lease !== null && !isLeaseId(lease)) return false;
   if (encoding === null) return isStorable(value);
   if (typeof value !== 'string') return false;
+  if (encoding === 'binary') return isBytes(value);
   if (encoding === 'base64') return value.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(value);
   return encoding === 'json' ? isStorable(parseJson(value)) : encoding === 'text';
 }
@@ -24,8 +27,11 @@ export function isWritable({ value, encoding = null, lease = null }: Fields): bo
 /** Whether this is a `KeyItem`. */
 export function isKeyItem(item: unknown): boolean {
   if (!Array.isArray(item)) return false;
-  const [written, value, created, version, lease, encoding] = item;
-  return isCount(written) && isCount(created) && isCount(version) && isWritable({ value, lease, encoding });
+  const [written, value, created, version, lease, encoding, content, contentBytes] = item;
+  if (!isCount(written) || !isCount(created) || !isCount(version)) return false;
+  if (content === undefined) return isWritable({ value, lease, encoding });
+  const isEncoding = encoding === null || ENCODINGS.includes(encoding);
+  return typeof content === 'string' && isCount(contentBytes) && isEncoding && isWritable({ value, lease });
 }
 
 const count = v.custom(isCount);

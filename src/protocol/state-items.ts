@@ -52,7 +52,17 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['lease-clock', v.tuple([count, count])],
   ['lease-count', v.tuple([count, count])],
   ['deleted-bytes', v.tuple([count, count])],
-  ['changes/', v.tuple([count, v.array(count), v.pipe(v.array(v.string()), v.nonEmpty())])],
+  [
+    'changes/',
+    v.tuple([
+      count,
+      v.array(count),
+      v.pipe(v.array(v.string()), v.nonEmpty()),
+      v.array(v.number()),
+      v.array(v.string()),
+    ]),
+  ],
+  ['span/', v.tuple([count, count])],
   ['revisions', v.tuple([count, count, v.number(), count])],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.array(v.string())])],

@@ -100,6 +100,8 @@ export type Disk = {
   openSnapshot(): SnapshotReader | null;
 };
 
+export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined];
+
 /** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
@@ -109,10 +111,11 @@ export type SnapshotReader = {
   get(key: string): Json | undefined;
   /**
    * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
-   * end the iteration within its turn.
+   * end the iteration within its turn. A removed item whose record is still there has the value undefined, so that the
+   * caller can limit its work.
    * @throws StorageError when a record is damaged
    */
-  scan(prefix: string, from: string): Iterable<StateItem>;
+  scan(prefix: string, from: string): Iterable<ScannedItem>;
   /**
    * Reads about `maxBytes` of items, and at least one, in ascending order of their keys. Keys above 400 bytes with
    * the same beginning have another order, which is the same on all nodes.

@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { SnapshotReader, StateChange } from '../runtime/ports.ts';
+import type { ScannedItem, SnapshotReader, StateChange } from '../runtime/ports.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import {
   batchOf,
@@ -61,13 +61,15 @@ export class Audit {
  * Reads the name and the value from an item's record; null if the item was removed.
  * @throws StorageError when the record is damaged
  */
-export function readItemRecord<V>(
-  codec: Codec<V>,
-  [key, value]: readonly [key: Key, value: V],
-): readonly [name: string, value: Json] | null {
+export function readItemRecord<V>(codec: Codec<V>, record: readonly [key: Key, value: V]): StateItem | null {
+  const item = openItemRecord(codec, record);
+  return item[1] === undefined ? null : (item as StateItem);
+}
+
+function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, value: V]): ScannedItem {
   const content = codec.open(key, value);
   if (!Array.isArray(content)) throw damaged(`${describeKey(key)} is damaged`);
-  return isRemoval(content) ? null : (content as unknown as readonly [string, Json]);
+  return content as unknown as ScannedItem;
 }
 
 /**
@@ -116,17 +118,17 @@ export function openState<V>(
     return record === null ? undefined : readItemRecord(codec, record)?.[1];
   }
 
-  function* scan(prefix: string, from: string): Iterable<StateItem> {
+  function* scan(prefix: string, from: string): Iterable<ScannedItem> {
     /** Long names with the same beginning are stored in the order of their hashes. */
-    const unsorted: StateItem[] = [];
+    const unsorted: ScannedItem[] = [];
     const sorted = () => unsorted.splice(0).sort(([a], [b]) => (a < b ? -1 : 1));
     let beginning: string | null = null;
     for (const record of latestVersions(engine, namesFrom(table, prefix, from), state)) {
       const own = longBeginningOf(table, record[0]);
       if (own !== beginning) yield* sorted();
       beginning = own;
-      const item = readItemRecord(codec, record);
-      if (item === null || item[0] < from || !item[0].startsWith(prefix)) continue;
+      const item = openItemRecord(codec, record);
+      if (item[0] < from || !item[0].startsWith(prefix)) continue;
       if (own === null) yield item;
       else unsorted.push(item);
     }

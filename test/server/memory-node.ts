@@ -83,7 +83,7 @@ export class MemoryNode implements ServedNode {
   }
 
   snapshot() {
-    return { index: this.index, items: this.#items.freeze(null) };
+    return { index: this.index, items: this.#items.freeze() };
   }
 
   status(): NodeStatus {

@@ -259,7 +259,7 @@ export class IdempotencyRecords {
 
 /** Returns a function that converts a client's stored idempotency records to a backup record. */
 export function createRecordEncoder(items: FrozenItems): (name: string, item: Json) => ClientRecord {
-  const [[, clock] = []] = items.scan(CLOCK);
+  const clock = items.get(CLOCK);
   const [, minute = 0] = (clock ?? []) as Partial<ClockItem>;
   return (name, item) => {
     const [, floor, stored, lastMinute] = item as unknown as ClientItem;

@@ -1,13 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
-import {
-  ABSENT,
-  type Bytes,
-  type Encoding,
-  type KeyState,
-  type KeyValue,
-} from '../../../machines/keys/values.ts';
+import { ABSENT } from '../../../machines/keys/values.ts';
 import type { Operation, Outcome } from '../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
@@ -19,14 +13,8 @@ import {
   type VirtualEffect,
 } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
+import { encodeKey, type KeyItem, loadValue, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
 import type { StateItems } from './state-items.ts';
-
-/**
- * Name prefixes in the replicated state: `STRING_KEYS` before the bytes of a string key, and
- * `OTHER_KEYS` for all other JSON keys.
- */
-export const STRING_KEYS = 'kv/';
-export const OTHER_KEYS = 'key/';
 
 /** Returns the name under which a client's key is stored in the replicated state. */
 export function nameOfKey(key: Json): string {
@@ -39,32 +27,6 @@ export function nameOfKey(key: Json): string {
 export function keyOf(name: string): Json {
   if (name.startsWith(STRING_KEYS)) return bytesToText(name.slice(STRING_KEYS.length));
   return JSON.parse(name.slice(OTHER_KEYS.length)) as Json;
-}
-
-/** A `KeyState` in checkpoints and snapshots. */
-export type KeyItem =
-  | readonly [written: number, value: Json, created: number, version: number]
-  | readonly [
-      written: number,
-      value: Json,
-      created: number,
-      version: number,
-      lease: string | null,
-      encoding: Encoding | null,
-    ];
-
-export function encodeKey({ written, value, created, version, lease, encoding }: KeyState): KeyItem {
-  if (lease === null && encoding === null) return [written, value, created, version];
-  return [written, value, created, version, lease, encoding];
-}
-
-export function decodeKey(key: Bytes, item: KeyItem): KeyValue {
-  const [written, value, created, version, lease = null, encoding = null] = item;
-  return { key, value, encoding, written, created, version, lease };
-}
-
-export function leaseOf(item: KeyItem | undefined): string | null {
-  return item?.[4] ?? null;
 }
 
 const HIGH = /[\ud800-\uffff]/g;
@@ -94,6 +56,8 @@ const ABSENT_ITEM = encodeKey(ABSENT);
 type KeyEnvelope = {
   readonly name: string;
   readonly item: KeyItem | undefined;
+  /** Null in place of a large value that the operation only replaces. */
+  readonly value: Json;
   readonly index: number;
   readonly event: Operation;
 };
@@ -120,17 +84,21 @@ export class KeyRegisters {
     listen(this.actors.outlet, (answer) => this.#takeAnswer(answer));
   }
 
-  perform(op: Operation, index: number): Outcome {
+  /** @param known the stored item of the key, if the caller has just read it */
+  perform(op: Operation, index: number, known?: KeyItem): Outcome {
     const name = nameOfKey(op.key);
-    emit(this.actors.inbox, { name, item: this.#items.get<KeyItem>(name), index, event: op });
+    const item = known ?? this.#items.get<KeyItem>(name);
+    const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
+    const value = needsValue ? loadValue(this.#items, item) : (item?.[1] ?? null);
+    emit(this.actors.inbox, { name, item, value, index, event: op });
     const outcome = this.#outcome;
     this.#outcome = null;
     invariant(outcome !== null, 'a register answers every operation', () => op);
     return outcome;
   }
 
-  #load({ item, index }: KeyEnvelope): typeof absent {
-    const [written, value, created, version, lease = null, encoding = null] = item ?? ABSENT_ITEM;
+  #load({ item, value, index }: KeyEnvelope): typeof absent {
+    const [written, , created, version, lease = null, encoding = null] = item ?? ABSENT_ITEM;
     return stepper.at(item === undefined ? absent : present, {
       value,
       encoding,

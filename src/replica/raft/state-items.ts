@@ -4,6 +4,7 @@ import type { StateItem } from '../../../machines/raft/types.ts';
 import {
   type DiskFailure,
   readChangedValue,
+  type ScannedItem,
   type SnapshotReader,
   type StateChange,
 } from '../../runtime/ports.ts';
@@ -53,6 +54,15 @@ class Layer {
   }
 }
 
+/** A checkpoint that stays open until the live state and all frozen views have released it. */
+type SharedCheckpoint = { readonly reader: SnapshotReader; users: number };
+
+function release(checkpoint: SharedCheckpoint | null): void {
+  if (checkpoint === null) return;
+  checkpoint.users -= 1;
+  if (checkpoint.users === 0) checkpoint.reader.close();
+}
+
 /**
  * The key-value storage under the replicated state; each named value is called an item. Items live on disk in the
  * latest checkpoint. Memory holds only the changes since then and a bounded cache, so memory use and start-up time do
@@ -62,7 +72,9 @@ class Layer {
  */
 export class StateItems {
   onDamage: (failure: DiskFailure) => void = () => {};
-  #checkpoint: SnapshotReader | null = null;
+  #checkpoint: SharedCheckpoint | null = null;
+  /** Increases whenever readers may see other items. */
+  #version = 0;
   /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
   #layers: [Layer, ...Layer[]] = [new Layer()];
   /** While `isolate` pauses: the newest layer without the writes of the unfinished work. */
@@ -89,7 +101,7 @@ export class StateItems {
   getLatest<T = Json>(name: string): T | undefined {
     const known = this.#findChange(name) ?? this.#cache.get(name);
     if (known !== undefined) return readChangedValue(known) as T | undefined;
-    const value = this.#readCheckpoint(name);
+    const value = this.#read(this.#checkpoint, name);
     this.#cache.set(name, [name, value]);
     return value as T | undefined;
   }
@@ -100,7 +112,9 @@ export class StateItems {
       this.#visible === null
         ? (this.#findChange(name) ?? this.#cache.peek(name))
         : findChange(this.#listVisible(), name);
-    return (known === undefined ? this.#readCheckpoint(name) : readChangedValue(known)) as T | undefined;
+    return (known === undefined ? this.#read(this.#checkpoint, name) : readChangedValue(known)) as
+      | T
+      | undefined;
   }
 
   /** Writes an item, or deletes it if `value` is undefined. */
@@ -120,14 +134,13 @@ export class StateItems {
    * iterating synchronously, and must not change any item until then.
    * @param after skips all names up to and including `prefix + after`
    */
-  *scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
-    try {
-      yield* scanMerged(this.#listVisible(), this.#checkpoint, prefix, after) as Iterable<
-        readonly [string, T]
-      >;
-    } catch (error) {
-      throw this.reportDamage(error);
-    }
+  scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
+    return existing(this.scanWithRemovals<T>(prefix, after === null ? prefix : `${prefix}${after}\0`));
+  }
+
+  /** Like `scan`, from the name `from` on. It also yields the removed items that it passes. */
+  scanWithRemovals<T = Json>(prefix: string, from: string): Iterable<ScannedItem<T>> {
+    return this.#scan(this.#listVisible(), this.#checkpoint, prefix, from);
   }
 
   /** Returns the first `limit` items that `scan` would yield. */
@@ -135,19 +148,25 @@ export class StateItems {
     return take(this.scan<T>(prefix, after), limit);
   }
 
-  /**
-   * Returns a point-in-time view of all items, which later writes do not affect.
-   * @param checkpoint a newly opened reader for the latest checkpoint; closing the view closes this reader
-   */
-  freeze(checkpoint: SnapshotReader | null): FrozenItems {
-    const layers = this.#listVisible().map((changes) => changes.clone());
+  /** Returns a point-in-time view of all items, which later writes do not affect. This takes constant time. */
+  freeze(): FrozenItems {
+    const layers = this.#listVisible().map((layer) => layer.clone());
+    const checkpoint = this.#checkpoint;
+    const version = this.#version;
+    if (checkpoint !== null) checkpoint.users += 1;
+    const read = <T>(name: string) => {
+      const change = findChange(layers, name);
+      return (change === undefined ? this.#read(checkpoint, name) : readChangedValue(change)) as
+        | T
+        | undefined;
+    };
     return {
-      get: <T>(name: string) => {
-        const change = findChange(layers, name);
-        return (change === undefined ? checkpoint?.get(name) : readChangedValue(change)) as T | undefined;
-      },
-      scan: (prefix, after = null) => scanMerged(layers, checkpoint, prefix, after),
-      close: () => checkpoint?.close(),
+      // The cache is valid for the view until the first write.
+      get: (name) => (version === this.#version ? this.get(name) : read(name)),
+      peek: read,
+      scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
+      reportDamage: (error) => this.reportDamage(error),
+      close: () => release(checkpoint),
     };
   }
 
@@ -159,6 +178,7 @@ export class StateItems {
         this.#visible = visible;
         yield cost;
         this.#visible = null;
+        this.#version += 1;
       }
     } catch (error) {
       this.#visible = visible;
@@ -181,12 +201,13 @@ export class StateItems {
       else this.#move(MAX_MOVED_AT_ONCE);
       [this.#settled, this.#unmoved] = [changes, changes.values()];
     }
-    this.#checkpoint?.close();
-    this.#checkpoint = checkpoint;
+    release(this.#checkpoint);
+    this.#checkpoint = { reader: checkpoint, users: 1 };
   }
 
   /** Discards all in-memory changes, and replaces the items with those in the checkpoint. */
   reset(checkpoint: SnapshotReader): void {
+    this.#version += 1;
     this.#layers = [new Layer()];
     this.#settled.clear();
     this.#cache.clear();
@@ -213,9 +234,23 @@ export class StateItems {
     return this.#settled.get(name);
   }
 
-  #readCheckpoint(name: string): Json | undefined {
+  *#scan<T>(
+    layers: readonly SortedMap<Change>[],
+    checkpoint: SharedCheckpoint | null,
+    prefix: string,
+    from: string,
+  ): Iterable<ScannedItem<T>> {
+    const sources = layers.map((layer) => scanLayer(layer, prefix, from));
     try {
-      return this.#checkpoint?.get(name);
+      yield* merged([...sources, checkpoint?.reader.scan(prefix, from) ?? []]) as Iterable<ScannedItem<T>>;
+    } catch (error) {
+      throw this.reportDamage(error);
+    }
+  }
+
+  #read(checkpoint: SharedCheckpoint | null, name: string): Json | undefined {
+    try {
+      return checkpoint?.reader.get(name);
     } catch (error) {
       throw this.reportDamage(error);
     }
@@ -226,6 +261,7 @@ export class StateItems {
     const value = isText ? JSON.stringify(given) : given;
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
+    this.#version += 1;
     if (change === undefined) layer.add([name, value, isNew, isText]);
     else if (change[2] && value === undefined) {
       layer.delete(name);
@@ -252,32 +288,36 @@ export class StateItems {
   }
 }
 
-/** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called. */
-export type FrozenItems = {
-  get: StateItems['get'];
-  /** Iterates over the items whose names start with `prefix`, like `StateItems.scan`. */
-  scan(prefix: string, after?: string | null): Iterable<StateItem>;
-  close(): void;
-};
+/** The live items, or a frozen view of them. */
+export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 'reportDamage'>;
 
-/** `scanInSlices` reads up to this many items at a time, or about this many bytes. */
-const SLICE = { items: 500, bytes: 256 * 1024 } as const;
+/** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
+export type FrozenItems = ItemReader & { close(): void };
 
-/** Scans like `FrozenItems.scan`, but keeps no cursor open. So the live state may change between any two items. */
-export function* scanInSlices(items: Pick<FrozenItems, 'scan'>, prefix: string): Iterable<StateItem> {
-  for (let after: string | null = null, isLast = false; !isLast; ) {
-    const slice: StateItem[] = [];
+/** `walk` reads ahead by so many items, or about so many bytes. Most callers want only a few. */
+const READ_AHEAD = { firstItems: 4, maxItems: 256, bytes: 256 * 1024 } as const;
+
+/** Like `scanWithRemovals`, but keeps no cursor open. So the caller may pause between any two items. */
+export function* walk<T = Json>(items: ItemReader, prefix: string, from = prefix): Iterable<ScannedItem<T>> {
+  let limit: number = READ_AHEAD.firstItems;
+  for (let next: string | null = from; next !== null; limit = Math.min(4 * limit, READ_AHEAD.maxItems)) {
+    const batch: ScannedItem[] = [];
+    const found = items.scanWithRemovals(prefix, next) as Iterable<ScannedItem>;
     let bytes = 0;
-    isLast = true;
-    for (const item of items.scan(prefix, after)) {
-      slice.push(item);
-      bytes += estimateSize(item[1]);
-      after = item[0].slice(prefix.length);
-      isLast = slice.length < SLICE.items && bytes < SLICE.bytes;
-      if (!isLast) break;
+    next = null;
+    for (const item of found) {
+      bytes += item[0].length + estimateSize(item[1]);
+      if (batch.push(item) < limit && bytes < READ_AHEAD.bytes) continue;
+      next = `${item[0]}\0`;
+      break;
     }
-    yield* slice;
+    yield* batch as ScannedItem<T>[];
   }
+}
+
+/** Like `walk`, without the removed items. */
+export function scanInSlices(items: ItemReader, prefix: string): Iterable<StateItem> {
+  return existing(walk(items, prefix));
 }
 
 /**
@@ -305,12 +345,8 @@ export function take<T>(values: Iterable<T>, limit: number): T[] {
   return taken;
 }
 
-function* scanChanges(
-  changes: SortedMap<Change>,
-  prefix: string,
-  from: string,
-): Generator<readonly [string, Json | undefined]> {
-  for (const [name, change] of changes.entries(from)) {
+function* scanLayer(layer: SortedMap<Change>, prefix: string, from: string): Iterable<ScannedItem> {
+  for (const [name, change] of layer.entries(from)) {
     if (!name.startsWith(prefix)) return;
     yield [name, readChangedValue(change)];
   }
@@ -320,18 +356,8 @@ function findChange(layers: readonly SortedMap<Change>[], name: string): Change 
   return layers.find((changes) => changes.has(name))?.get(name);
 }
 
-function* scanMerged(
-  layers: readonly SortedMap<Change>[],
-  checkpoint: SnapshotReader | null,
-  prefix: string,
-  after: string | null,
-): Generator<StateItem> {
-  const from = after === null ? prefix : `${prefix}${after}\0`;
-  const sources = [
-    ...layers.map((changes) => scanChanges(changes, prefix, from)),
-    checkpoint?.scan(prefix, from) ?? [],
-  ];
-  for (const item of merged(sources)) if (item[1] !== undefined) yield item as StateItem;
+function* existing<T>(items: Iterable<ScannedItem<T>>): Generator<readonly [name: string, value: T]> {
+  for (const item of items) if (item[1] !== undefined) yield item as readonly [string, T];
 }
 
 /** Estimates the length of a value as JSON, without serializing it. */

@@ -4,11 +4,11 @@ import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operat
 import { yieldToEventLoop } from '../../host/clock.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
-import { awaitReadable, awaitReadTurn } from '../routes/raft-requests.ts';
+import { awaitReadable, readInSlices } from '../routes/raft-requests.ts';
 import { etcdError, toRpcError } from './errors.ts';
 
-/** The most characters that a read returns. Clients of etcd list whole ranges without pages. */
-const MAX_READ_LENGTH = 128 * 1024 * 1024;
+/** Clients of etcd list whole ranges without pages. */
+const READ_RESULT = { isJson: false, maxLength: 128 * 1024 * 1024 };
 
 /** The most renewals in one log entry, and the size of each. */
 const RENEWALS = { count: 500, bytes: 24 } as const;
@@ -91,8 +91,8 @@ export class Member {
       const { outcome } = await this.request(transaction, JSON.stringify(transaction).length);
       return JSON.parse(outcome.result) as TransactionResult;
     }
-    await awaitReadTurn(this.node, isSerializable ? this.#answeredIndex : null);
-    const result = this.node.keys.query(transaction, MAX_READ_LENGTH);
+    await this.awaitReadable(isSerializable);
+    const result = await readInSlices(this.node, this.node.keys.query(transaction, READ_RESULT));
     if (result.type === 'error') throw toRpcError(result);
     return result;
   }

@@ -13,7 +13,7 @@ export function formatKey(key: Bytes): Buffer {
 
 function formatContent({ value, encoding }: Content): Buffer {
   if (encoding === null) return Buffer.from(JSON.stringify(value));
-  return Buffer.from(value as string, encoding === 'base64' ? 'base64' : 'utf8');
+  return Buffer.from(value as string, encoding === 'base64' || encoding === 'binary' ? encoding : 'utf8');
 }
 
 export function formatKeyValue(item: KeyValue) {

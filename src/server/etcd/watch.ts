@@ -67,13 +67,18 @@ class Watches {
       return this.#responses.send({ header, watchId: NO_WATCH, created: true, canceled: true, cancelReason });
     const watchId = request.watchId || this.#takeId();
     const after = startRevision === 0n ? this.#keys.history.revision : toNumber(startRevision) - 1;
+    const unsent: KeyChange[] = [];
     const watch: KeyWatch = this.#keys.watches.open(range, after, {
       isReady: () => {
         if (this.#responses.admitEvents()) return true;
         this.#waiting.add(watch);
         return false;
       },
-      send: (changes) => this.#sendEvents(watchId, changes),
+      needsPrevious: request.prevKv,
+      send: (changes, hasMore) => {
+        unsent.push(...changes);
+        if (!hasMore) this.#sendEvents(watchId, unsent.splice(0));
+      },
       // As in etcd, the id stays in use until the client cancels the watch.
       onCompacted: () => {
         const compactRevision = BigInt(this.#keys.history.floor + 1);

@@ -36,8 +36,9 @@ export class KeyStreams {
     let flow: 'open' | 'full' | 'stuck' = events.progress(after) ? 'open' : 'full';
     const watch = this.#node.keys.watches.open(range, after, {
       isReady: () => flow === 'open' && !response.destroyed && !response.writableEnded,
-      send(changes) {
-        if (!response.write(formatChanges(changes, isSingleKey(range)))) flow = 'full';
+      send(changes, hasMore) {
+        if (response.destroyed || response.writableEnded) return;
+        if (!response.write(formatChanges(changes, hasMore, isSingleKey(range)))) flow = 'full';
       },
       onCompacted: () => response.destroy(),
     });
@@ -76,9 +77,10 @@ export class KeyStreams {
 }
 
 /** Only the last event of a revision has an id, so a client never resumes in the middle of a transaction. */
-function formatChanges(changes: readonly KeyChange[], isOfOneKey: boolean): string {
+function formatChanges(changes: readonly KeyChange[], continues: boolean, isOfOneKey: boolean): string {
   const events = changes.map(({ revision, key, current }, position) => {
-    const hasMore = changes[position + 1]?.revision === revision;
+    const next = changes[position + 1];
+    const hasMore = next === undefined ? continues : next.revision === revision;
     const data = JSON.stringify({
       key: isOfOneKey ? undefined : bytesToText(key),
       ...(current === null ? { deleted: true } : { value: viewOf(current) }),

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { toJson } from '../../../machines/json.ts';
+import { type JsonText, toJson } from '../../../machines/json.ts';
 import {
   type Bytes,
   type KeyRange,
@@ -13,7 +13,7 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
-import { takePage } from '../../actors/actor-service.ts';
+import { PAGE_CHARACTERS } from '../../actors/actor-service.ts';
 import {
   changesGone,
   type HttpError,
@@ -22,7 +22,10 @@ import {
   preconditionFailed,
 } from '../../actors/model/errors.ts';
 import { bytesToText, textToBytes } from '../../protocol/key-bytes.ts';
+import { sizeOf } from '../../replica/raft/keys/key-items.ts';
+import type { KeyView } from '../../replica/raft/keys/key-view.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { costOf } from '../../util/sliced.ts';
 import {
   etag,
   parseEtags,
@@ -47,7 +50,7 @@ import {
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
-import { awaitReadable, awaitStreamStart, commit } from './raft-requests.ts';
+import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { deletePrefix } from './transaction-routes.ts';
 
@@ -189,23 +192,29 @@ async function list(
   const at = parseIndex(parseQuery(request, QUERIES.keys).at, 'at');
   const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
   await awaitReadable(node, at === null ? seen : Math.max(at, seen ?? 0));
-  const { revision } = node.status();
-  if (at !== null && at < node.keys.history.oldestReadable) throw changesGone(at);
   const range = { ...rangeOfPrefix(prefix), from: after < prefix ? prefix : `${after}\0` };
-  function* texts() {
-    for (const item of node.keys.scan(range, at ?? revision)) {
-      const key = bytesToText(item.key);
-      yield { key, text: toJson({ key, value: viewOf(item), index: item.written }) };
+  function* readPage(keys: KeyView) {
+    const { revision } = node.status();
+    if (at !== null && at < node.keys.history.oldestReadable) throw changesGone(at);
+    const texts: JsonText[] = [];
+    let characters = 0;
+    let last: string | null = null;
+    for (const [key, item] of keys.walk(range, at ?? revision)) {
+      yield costOf(key.length + sizeOf(item));
+      if (item === undefined) continue;
+      if (texts.length === limit || characters > PAGE_CHARACTERS) return { revision, texts, next: last };
+      const state = keys.load(key, item);
+      last = bytesToText(key);
+      const text = toJson({ key: last, value: viewOf(state), index: state.written });
+      texts.push(text);
+      characters += text.length;
     }
+    return { revision, texts, next: null };
   }
-  const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
-  const next = hasMore ? items.at(-1)?.key : null;
-  const page = formatPage(
-    reply,
-    items.map(({ text }) => text),
-    next,
-    at ?? revision,
-  );
+  const found = await readInSlices(node, node.keys.view(readPage));
+  if ('code' in found) throw changesGone(at ?? 0);
+  const { revision, texts, next } = found;
+  const page = formatPage(reply, texts, next, at ?? revision);
   // The token of a session never goes back, also for a page of the past.
   return reply.header('actorum-index', revision).send(page);
 }

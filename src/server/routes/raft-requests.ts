@@ -4,11 +4,11 @@ import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import { unavailable } from '../../actors/model/errors.ts';
-import { yieldToEventLoop } from '../../host/clock.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 
@@ -79,14 +79,16 @@ export async function awaitReadable(node: ReadNode, seen: number | null): Promis
 }
 
 /**
- * Like `awaitReadable`, for a read whose result can be large. Many requests become readable at the same moment. Each
- * continues in a task of its own, so that it has sent its response before the next one builds its result.
+ * Runs a read of this node's own state in slices. Call `awaitReadable` first.
+ * @throws HttpError 503 if a restore has begun while the read waited for its turn
  */
-export async function awaitReadTurn(node: ServedNode, seen: number | null): Promise<void> {
-  const index = await awaitReadable(node, seen);
-  await yieldToEventLoop();
-  // A restore may have begun meanwhile.
-  await catchUp(node, index);
+export function readInSlices<T>(node: ServedNode, work: Sliced<T>): Promise<T> {
+  return node.keys.reads.run(unlessRestoring(node, work));
+}
+
+function* unlessRestoring<T>(node: ServedNode, work: Sliced<T>): Sliced<T> {
+  if (node.status().isRestoring) throw failure(RESTORING);
+  return yield* work;
 }
 
 /** Performs a linearizable read, and returns its log index. No write completed before this call has a higher index. */

@@ -26,7 +26,10 @@ import { malformed } from '../../actors/model/errors.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
 import { isLeaseId } from '../../protocol/key-shapes.ts';
 import { inBrief, isCount } from '../../protocol/values.ts';
+import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
+import { take } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import type { Question } from '../http/authorization.ts';
 import {
   KEY_LIMIT_BYTES,
@@ -37,7 +40,7 @@ import {
 } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
-import { awaitReadable, awaitReadTurn, commit } from './raft-requests.ts';
+import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
 /** `POST /txn`, and the deletion of a prefix, which is a transaction of one step. */
 
@@ -120,14 +123,40 @@ async function run(
   if (!isRead) routes.authorizeClient(request, 'write');
   const scope = await askHook(routes, node, transaction, request);
   if (isRead) {
-    await awaitReadTurn(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
-    const result = node.keys.query(transaction);
-    if (result.type === 'error') throw failure(result);
-    return { result, index: node.status().revision };
+    await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
+    return readInSlices(node, query(node, transaction));
   }
   const { outcome, index } = await commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null);
   if (outcome.type !== 'txn_ok') throw failure(outcome);
   return { result: JSON.parse(outcome.result) as TransactionResult, index };
+}
+
+function* query(node: ServedNode, transaction: Transaction) {
+  const index = node.status().revision;
+  const result = yield* node.keys.query(transaction);
+  if (result.type === 'error') throw failure(result);
+  return { result, index };
+}
+
+/** Yields the keys of a range, page by page. Each page shows the state at the time when it is read. */
+async function* listKeys(node: ServedNode, { from, to }: KeyRange): AsyncIterable<string> {
+  for (let next: string | null = from; next !== null; ) {
+    const range: KeyRange = { from: next, to };
+    const page = await readInSlices(
+      node,
+      node.keys.view((keys) => takeEntries(keys.walk(range))),
+    );
+    if (!Array.isArray(page)) throw failure(page);
+    for (const [key, item] of page) if (item !== undefined) yield bytesToText(key);
+    next = page.length < PAGE_KEYS ? null : `${page.at(-1)?.[0]}\0`;
+  }
+}
+
+const PAGE_KEYS = 256;
+
+function* takeEntries(entries: Iterable<KeyEntry>): Sliced<KeyEntry[]> {
+  yield PAGE_KEYS;
+  return take(entries, PAGE_KEYS);
 }
 
 /**
@@ -152,8 +181,7 @@ async function askHook(
     if (step.type !== 'delete' || isSingleKey(step.range)) continue;
     // A hook that protects single keys must not be bypassed by a prefix.
     await awaitReadable(node, null);
-    const keys = Array.from(node.keys.scan(step.range), (item) => bytesToText(item.key));
-    for (const key of keys) await ask({ action: 'kv.write', key });
+    for await (const key of listKeys(node, step.range)) await ask({ action: 'kv.write', key });
   }
   return createHash('sha256').update(JSON.stringify(questions)).digest('base64url');
 }

@@ -14,7 +14,6 @@ import { timed } from '../../host/timed-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
-import { estimateResult } from '../../replica/raft/keys/transaction.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
@@ -239,7 +238,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
    */
   #estimateResult(op: ClientOperation): number {
     if (op.type !== 'txn' || this.failure !== null) return 0;
-    return unlessDamaged(() => estimateResult(this.keys, op)) ?? 0;
+    return unlessDamaged(() => this.keys.estimateResult(op)) ?? 0;
   }
 
   /** Delivers a batch of messages from another node to the replica. */

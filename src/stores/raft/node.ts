@@ -20,6 +20,7 @@ import { type FrozenItems, unlessDamaged } from '../../replica/raft/state-items.
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
+import type { Slicer } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { LeaseTimer } from './lease-timer.ts';
@@ -98,7 +99,6 @@ export class ClusterNode implements NodeCore {
   readonly #ports: ClusterPorts;
   /** Emits when a snapshot or a restore has replaced the state. */
   readonly #resets = new Subject<null>();
-  readonly #disk: OpenedDisk['disk'];
   readonly #member: Member;
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
@@ -133,7 +133,6 @@ export class ClusterNode implements NodeCore {
     this.#ports = ports;
     this.executor = ports.executor;
     listen(ports.executor.notices, notify);
-    this.#disk = storage.disk;
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
@@ -176,6 +175,7 @@ export class ClusterNode implements NodeCore {
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
     this.keys = replica.state.keys;
+    for (const slicer of this.#slicers) slicer.pace(ports.defer, options.sliceCost);
     this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
     const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done));
     this.#restore = replica.state.restoreStatus;
@@ -207,6 +207,10 @@ export class ClusterNode implements NodeCore {
   /** Reports whether a disk is too full for actor steps. Always false here; `NetworkNode` measures real disks. */
   protected lacksSpace(): boolean {
     return false;
+  }
+
+  get #slicers(): readonly Slicer[] {
+    return [this.keys.reads, this.keys.watches.slicer];
   }
 
   get openRequests(): number {
@@ -245,14 +249,9 @@ export class ClusterNode implements NodeCore {
   endTurn(): void {}
 
   snapshot(): { readonly index: number; readonly items: FrozenItems } {
-    const { idempotency, items, appliedIndex, revision } = this.replica.state;
-    const checkpoint = this.#disk.openSnapshot();
-    if (checkpoint !== null && checkpoint.checkpoint.index > appliedIndex) {
-      checkpoint.close();
-      throw unavailable('this node is installing a snapshot from the leader');
-    }
+    const { idempotency, items, revision } = this.replica.state;
     idempotency.flush();
-    return { index: revision, items: items.freeze(checkpoint) };
+    return { index: revision, items: items.freeze() };
   }
 
   get clusterId(): string {
@@ -329,6 +328,7 @@ export class ClusterNode implements NodeCore {
     this.#durable.close();
     this.failure ??= 'it has stopped';
     this.#refuseWaiting();
+    for (const slicer of this.#slicers) slicer.stop(unavailable(`${this.id} has stopped`));
     this.#resets.complete();
     this.#durable.commits.complete();
   }

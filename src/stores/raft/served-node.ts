@@ -68,7 +68,10 @@ export type ServedNode = {
   /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */
-  readonly keys: Pick<KeyStore, 'revision' | 'history' | 'leases' | 'watches' | 'scan' | 'query'>;
+  readonly keys: Pick<
+    KeyStore,
+    'revision' | 'history' | 'leases' | 'watches' | 'scan' | 'reads' | 'view' | 'query'
+  >;
   /** Returns a point-in-time view of the entire replicated state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };
   readonly actors: NodeActors;

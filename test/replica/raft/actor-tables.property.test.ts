@@ -107,7 +107,7 @@ class Node {
   }
 
   backUp(): BackupRecord[] {
-    return [...backupPages(this.items.freeze(this.#openDisk()))].flat().map((line) => JSON.parse(line));
+    return [...backupPages(this.items.freeze())].flat().map((line) => JSON.parse(line));
   }
 
   namesIn(prefix: string): string[] {

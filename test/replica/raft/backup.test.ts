@@ -21,7 +21,7 @@ const contents = ({ hosts }: RaftCluster) =>
   hosts.map(({ node }) => {
     const { items, idempotency } = node?.raftReplica?.state ?? expect.fail('a node is down');
     idempotency.flush();
-    return [...backupPages(items.freeze(null))].flat().map((line) => JSON.parse(line) as BackupRecord);
+    return [...backupPages(items.freeze())].flat().map((line) => JSON.parse(line) as BackupRecord);
   });
 
 /** An actor with a timer, and more keys than one abort removes. */

@@ -9,13 +9,13 @@ import { isStateItem } from '../../../src/protocol/state-items.ts';
 import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import { keyOf, nameOfKey } from '../../../src/replica/raft/key-registers.ts';
 import type { KeyChange } from '../../../src/replica/raft/keys/history.ts';
-import { estimateResult } from '../../../src/replica/raft/keys/transaction.ts';
+import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 
 const ALL = rangeOfPrefix('');
-const LIMIT_BYTES = 4000;
+const LIMIT_BYTES = 8000;
 
 function put(key: string, value: number | string, lease: string | null = null): Step {
   return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
@@ -33,7 +33,14 @@ const step = fc.oneof(
   {
     weight: 4,
     arbitrary: fc
-      .tuple(key, fc.nat(99), fc.constantFrom(null, null, null, '1', '-7'))
+      .tuple(
+        key,
+        fc.oneof(
+          fc.nat(99),
+          fc.nat(99).map((n) => `${n}`.padEnd(INLINE_BYTES)),
+        ),
+        fc.constantFrom(null, null, null, '1', '-7'),
+      )
       .map((given) => put(...given)),
   },
   fc
@@ -67,7 +74,9 @@ it('the history has each recent state and change, within its limit, and the same
     const states: KeyValue[][] = [[]];
     const watched: KeyChange[] = [];
     const send = (changes: readonly KeyChange[]) => watched.push(...changes);
-    steady.keys.watches.open(ALL, 0, { isReady: () => true, send, onCompacted: expect.unreachable }).resume();
+    steady.keys.watches
+      .open(ALL, 0, { needsPrevious: true, isReady: () => true, send, onCompacted: expect.unreachable })
+      .resume();
     for (const [op, restarts] of entries) {
       expect(isKeyOperation(op)).toBe(true);
       const outcome = apply(steady, op);
@@ -88,9 +97,16 @@ it('the history has each recent state and change, within its limit, and the same
     expect([...items.scan('replaced/')].length).toBeLessThanOrEqual(8);
     expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
     for (const [revision, state] of [...states.entries()].slice(keys.history.floor)) {
-      expect([...keys.scan(ALL, revision)]).toEqual(state);
-      expect(replay(state, keys.history.changes(revision, ALL))).toEqual(last);
+      if (revision >= keys.history.oldestReadable) expect([...keys.scan(ALL, revision)]).toEqual(state);
+      const changes = Array.from(keys.history.between(revision, keys.revision), (link) =>
+        keys.history.read(link, true),
+      );
+      expect(replay(state, changes)).toEqual(last);
     }
+    keys.history.clear(keys.revision);
+    expect([...items.scan('content/')]).toHaveLength(
+      last.filter(({ value }) => typeof value === 'string').length,
+    );
     const attached = keys.leases
       .list()
       .flatMap((lease) => keys.leases.listKeys(lease).map((key) => `${key} ${lease}`));
@@ -129,7 +145,7 @@ it('the estimate of a result covers reads, previous values and own writes', () =
   apply(state, transactionOf(put('a', value), put('b', value)));
   const read = { type: 'get', range: ALL, returns: 'values' } as const;
   const countValues = (...steps: Step[]) =>
-    Math.round(estimateResult(state.keys, transactionOf(...steps)) / 1e5);
+    Math.round(state.keys.estimateResult(transactionOf(...steps)) / 1e5);
   expect(countValues(put('c', value), read, read)).toBe(6);
   expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
   expect(countValues({ type: 'delete', range: ALL, returnsPrevious: true })).toBe(2);
@@ -139,17 +155,23 @@ it('the estimate of a result covers reads, previous values and own writes', () =
 it('a transaction may scan a range of any size, but not again and again', () => {
   const state = new ReplicatedState();
   const value = 'x'.repeat(1e6);
-  for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value });
-  const count: Step = { type: 'get', range: ALL, returns: 'count' };
-  const exists = { range: ALL, field: 'version', operator: '>', operand: 0 } as const;
+  for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value, encoding: 'binary' });
+  const sort = { field: 'value', isDescending: false } as const;
+  const least: Step = { type: 'get', range: ALL, returns: 'keys', sort, limit: 1 };
+  const differs = {
+    range: ALL,
+    field: 'value',
+    operator: '!=',
+    operand: { value: '', encoding: 'text' },
+  } as const;
   const write = put('k0', 1);
   for (const op of [
-    transactionOf(write, count, count),
-    { ...transactionOf(write), compare: [exists, exists] },
+    transactionOf(write, least, least),
+    { ...transactionOf(write), compare: [differs, differs] },
   ])
     expect(apply(state, op)).toMatchObject({ reason: 'tooLarge' });
   expect(state.keys.revision).toBe(300);
-  expect(apply(state, transactionOf(count, write))?.type).toBe('txn_ok');
+  expect(apply(state, transactionOf(least, write))?.type).toBe('txn_ok');
 });
 
 it('all bytes and all strings are keys of their own', () => {

@@ -3,8 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { TransactionResult } from '../../../machines/keys/transactions.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
@@ -200,26 +199,6 @@ describe('limits', () => {
     ).toContainEqual(tooMany);
   });
 
-  it('build the responses of simultaneous reads one after the other', async () => {
-    const { client, node } = await start();
-    const steps: string[] = [];
-    const query = node.keys.query.bind(node.keys);
-    node.keys.query = (...given) => {
-      const result = query(...given) as TransactionResult;
-      steps.push('read');
-      return {
-        ...result,
-        get results() {
-          steps.push('format');
-          return result.results;
-        },
-      };
-    };
-    node.stepper = Promise.resolve(expect.poll(() => node.requests.length, PATIENCE).toBe(2));
-    await Promise.all([client.call('kv/range', ALL), client.call('kv/range', ALL)]);
-    expect(steps).toEqual(['read', 'format', 'read', 'format']);
-  });
-
   it('make watches wait when one write would exceed the unread bytes of all streams', async () => {
     const { client, node } = await start({ unreadBytes: 500_000, stalledMs: 120_000 });
     const streams = await Promise.all(Array.from({ length: 20 }, () => watch(client, { key })));
@@ -278,18 +257,10 @@ it('watches from the current revision after a compaction and after a restore', a
   expect(await watchFromNow(copy.client)).toEqual(['next']);
 });
 
-it('counts a range once for all pages of a list, while its keys change', async () => {
+it('counts the remaining keys for each page of a list, while its keys change', async () => {
   const { client, node } = await start();
   for (let n = 100; n < 200; n += 1) node.write(`${n}`, n);
   const revision = node.index;
-  const scan = node.keys.scan.bind(node.keys);
-  let scanned = 0;
-  vi.spyOn(node.keys, 'scan').mockImplementation(function* (...given) {
-    for (const item of scan(...given)) {
-      scanned += 1;
-      yield item;
-    }
-  });
   const readAfter = (last: number, more: object) =>
     client.call('kv/range', { ...ALL, key: btoa(`${last}\0`.padStart(4, '0')), limit: 10, ...more });
   for (let left = 100; left > 0; left -= 10) {
@@ -297,7 +268,6 @@ it('counts a range once for all pages of a list, while its keys change', async (
     expect([Number(count), kvs.length, more]).toEqual([left, 10, left > 10]);
     node.write(`new ${left}`, 0);
   }
-  expect(scanned).toBeLessThan(200);
   expect(await readAfter(109, {})).toMatchObject({ count: '100' });
   expect((await readAfter(109, { revision, min_mod_revision: 50 })).kvs).toHaveLength(10);
 });

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { KeyValue } from '../../../machines/keys/values.ts';
 import type { ReferenceChange } from '../../../src/testing/simulator/reference.ts';
 
 /** The checkers of watches, locks and leases. Each returns what is wrong, or null. */
@@ -36,6 +37,29 @@ export function checkWatch(
     ({ name, index }) => name.startsWith(`kv/${prefix}`) && index > after && index <= through,
   );
   return isDeepStrictEqual(got, wanted) ? null : `${watch} differs from the committed changes`;
+}
+
+/** All keys and their number, as one read has returned them. */
+export type Listing = {
+  readonly revision: number;
+  readonly items: readonly KeyValue[];
+  readonly count: number;
+};
+
+export function checkListing(
+  { revision, items, count }: Listing,
+  committed: readonly ReferenceChange[],
+): string | null {
+  const wanted = new Map<string, unknown>();
+  for (const { index, name, value } of committed) {
+    if (index > revision || !name.startsWith('kv/')) continue;
+    if (value === undefined) wanted.delete(name);
+    else wanted.set(name, value);
+  }
+  const got = new Map(items.map(({ key, value }) => [`kv/${key}`, value]));
+  return count === wanted.size && isDeepStrictEqual(got, wanted)
+    ? null
+    : `a list is not the state at revision ${revision}`;
 }
 
 export function checkLocks(leases: readonly HeldLease[]): string | null {

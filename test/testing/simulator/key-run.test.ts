@@ -1,8 +1,10 @@
 import { afterEach, expect, it, vi } from 'vitest';
+import { KeyRegisters } from '../../../src/replica/raft/key-registers.ts';
 import { KeyHistory } from '../../../src/replica/raft/keys/history.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../src/replica/raft/keys/lease-clock.ts';
 import { KeyWatches, type WatchSink } from '../../../src/replica/raft/keys/watches.ts';
+import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { MORE } from '../../support/more.ts';
 import { KeyRun } from './key-run.ts';
 
@@ -34,10 +36,12 @@ it('a seed determines its run, although the clients are async functions', async 
   expect(first.run().traceHash).toBe(second.run().traceHash);
 });
 
-const { scan, query } = KeyStore.prototype;
+const { query } = KeyStore.prototype;
+const { perform } = KeyRegisters.prototype;
+const { freeze } = StateItems.prototype;
 const { open } = KeyWatches.prototype;
 const { start } = LeaseClock.prototype;
-const { undo } = KeyHistory.prototype;
+const { findChanged } = KeyHistory.prototype;
 
 function plantInWatches(skipped: number, wrap: (sink: WatchSink) => WatchSink['send']): void {
   vi.spyOn(KeyWatches.prototype, 'open').mockImplementation(function (this: KeyWatches, range, after, sink) {
@@ -50,14 +54,18 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
     bug: 'one key of a transaction is read at a later revision',
     problem: 'not strictly serializable',
     plant: () =>
-      vi.spyOn(KeyHistory.prototype, 'undo').mockImplementation(function (this: KeyHistory, range, revision) {
-        return undo.call(this, range, range.from === 'list/b' ? this.revision : revision);
+      vi.spyOn(KeyHistory.prototype, 'findChanged').mockImplementation(function (
+        this: KeyHistory,
+        range,
+        revision,
+      ) {
+        return findChanged.call(this, range, range.from === 'list/b' ? this.revision : revision);
       }),
   },
   {
     bug: 'a backlog is sent newest first',
     problem: 'out of order',
-    plant: () => plantInWatches(0, (sink) => (changes) => sink.send(changes.toReversed())),
+    plant: () => plantInWatches(0, (sink) => (changes) => sink.send(changes.toReversed(), false)),
   },
   {
     bug: 'a watch resumes one revision late',
@@ -69,15 +77,28 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
     problem: 'splits a revision',
     plant: () =>
       plantInWatches(0, (sink) => (changes) => {
-        for (const change of changes) sink.send([change]);
+        for (const change of changes) sink.send([change], false);
       }),
   },
   {
     bug: 'a key reports its version as its create revision',
     problem: 'a register stores what the transaction planned',
     plant: () =>
-      vi.spyOn(KeyStore.prototype, 'scan').mockImplementation(function* (this: KeyStore, ...given) {
-        for (const item of scan.apply(this, given)) yield { ...item, created: item.version };
+      vi.spyOn(KeyRegisters.prototype, 'perform').mockImplementation(function (
+        this: KeyRegisters,
+        op,
+        index,
+        known,
+      ) {
+        return perform.call(this, op, index, known && [known[0], known[1], known[3], known[3]]);
+      }),
+  },
+  {
+    bug: 'the later slices of a read see later writes',
+    problem: 'a list is not the state at revision',
+    plant: () =>
+      vi.spyOn(StateItems.prototype, 'freeze').mockImplementation(function (this: StateItems) {
+        return { ...freeze.call(this), scanWithRemovals: this.scanWithRemovals.bind(this) };
       }),
   },
   {

@@ -13,6 +13,7 @@ import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { HttpError } from '../../../src/actors/model/errors.ts';
 import { awaitTurn } from '../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
+import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { awaitReadable } from '../../../src/server/routes/raft-requests.ts';
@@ -26,13 +27,24 @@ import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { type Phase, until } from '../../../src/testing/simulator/run.ts';
 import { WORKLOADS } from '../../../src/testing/workloads/index.ts';
 import type { Workload } from '../../../src/testing/workloads/workload.ts';
-import { checkLeases, checkLocks, checkWatch, type HeldLease, type Watched } from './key-checkers.ts';
+import { advance, runToEnd } from '../../../src/util/sliced.ts';
+import {
+  checkLeases,
+  checkListing,
+  checkLocks,
+  checkWatch,
+  type HeldLease,
+  type Listing,
+  type Watched,
+} from './key-checkers.ts';
 
 /** Ends one round of a client, whose node is down or whose lease has ended. */
 class GaveUp extends Error {}
 
 const LISTS = ['list/a', 'list/b', 'list/c'];
 const TIMEOUT_MS = 1000;
+/** Nearly every read takes several slices. */
+const SLICE_COST = 2;
 const TYPES = new ActorTypes([]);
 
 /** Simulates the nodes of `actorum serve` under a seed's faults, with clients of transactions, locks and watches. */
@@ -40,6 +52,7 @@ export class KeyRun extends LogRun {
   readonly #random = this.prng.fork();
   readonly #history: HistoryEvent[] = [];
   readonly #watches: Watched[] = [];
+  readonly #listings: Listing[] = [];
   readonly #leases: HeldLease[] = [];
   readonly #errors: string[] = [];
   #lastElement = 0;
@@ -72,6 +85,7 @@ export class KeyRun extends LogRun {
       ...this.#errors,
       verdict === 'illegal' ? 'the transactions are not strictly serializable' : null,
       ...this.#watches.map((watch) => checkWatch(watch, changes)),
+      ...this.#listings.map((listing) => checkListing(listing, changes)),
       checkLocks(this.#leases),
       checkLeases(this.#leases),
     ];
@@ -89,6 +103,7 @@ export class KeyRun extends LogRun {
     for (let i = 0; i < 2; i += 1) void this.#repeat(() => this.#append());
     for (let i = 0; i < 3; i += 1) void this.#repeat(() => this.#holdLock());
     void this.#repeat(() => this.#readLists());
+    void this.#repeat(() => this.#listAll());
     for (const prefix of ['', 'list/', 'list/a']) void this.#repeat(() => this.#watch(prefix));
   }
 
@@ -121,7 +136,7 @@ export class KeyRun extends LogRun {
     );
     const other: Step = this.#random.chance(0.3)
       ? { type: 'delete', range: rangeOfPrefix('other/'), returnsPrevious: false }
-      : put(`other/${this.#lastElement}`, 1);
+      : put(`other/${this.#lastElement}`, `${this.#lastElement}`.padEnd(INLINE_BYTES));
     const compare = lists.flatMap(({ key, item, element }) =>
       element === null ? [] : isWrittenAt(key, item?.written ?? 0),
     );
@@ -155,6 +170,19 @@ export class KeyRun extends LogRun {
       'ok',
       LISTS.map((key, i) => ['r', key, itemsOf(whole, i)[0]?.value ?? null]),
     );
+  }
+
+  /** Lists and counts all keys, so slowly that writes, checkpoints and snapshots fall between the slices. */
+  async #listAll(): Promise<void> {
+    const all = { ...get(''), range: rangeOfPrefix('') };
+    const result = await this.#read(
+      this.#pickHost(),
+      transactionOf(all, { ...all, returns: 'count' }),
+      0,
+      100,
+    );
+    const { count } = result.results[1] as { readonly count: number };
+    this.#listings.push({ revision: result.revision, items: itemsOf(result, 0), count });
   }
 
   /** Queues for a lock, and renews its lease at random times. It may give up, release the lock, or abandon it. */
@@ -266,6 +294,7 @@ export class KeyRun extends LogRun {
     host: SimulatedHost,
     transaction: Transaction,
     seen: number | null = null,
+    maxPauseMs = 3,
   ): Promise<TransactionResult> {
     const node = nodeOf(host);
     if (node === null) throw new GaveUp();
@@ -276,13 +305,19 @@ export class KeyRun extends LogRun {
       return node.status().revision >= revision;
     };
     await awaitReadable({ id: node.id, status: () => node.status(), request, reaches }, seen);
-    const result = nodeOf(host) === node ? this.#readLocally(host, transaction) : null;
-    if (result === null) throw new GaveUp();
-    return result;
+    const work = node.keys.query(transaction);
+    while (nodeOf(host) === node) {
+      const slice = unlessDamaged(() => advance(work, SLICE_COST));
+      if (slice?.value?.type === 'txn') return slice.value;
+      if (slice === null || slice.done) break;
+      await this.#sleep(maxPauseMs);
+    }
+    throw new GaveUp();
   }
 
   #readLocally(host: SimulatedHost, transaction: Transaction): TransactionResult | null {
-    const result = unlessDamaged(() => nodeOf(host)?.keys.query(transaction));
+    const node = nodeOf(host);
+    const result = node && unlessDamaged(() => runToEnd(node.keys.query(transaction)));
     return result?.type === 'txn' ? result : null;
   }
 

@@ -1,8 +1,16 @@
 import { type Bytes, isInRange, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
 import { runToEnd, type Sliced } from '../../../util/sliced.ts';
 import { sortedMap } from '../../../util/sorted-map.ts';
-import { decodeKey, type KeyItem, STRING_KEYS } from '../key-registers.ts';
-import { estimateSize, type StateItems } from '../state-items.ts';
+import type { StateItems } from '../state-items.ts';
+import {
+  CONTENTS,
+  contentOf,
+  type KeyEntry,
+  type KeyItem,
+  loadKey,
+  STRING_KEYS,
+  sizeOf,
+} from './key-items.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;
@@ -17,7 +25,13 @@ const DROP_COST = 10;
 const CHANGES = 'changes/';
 const REPLACED = 'replaced/';
 const BOUNDS = 'revisions';
-type ChangesItem = readonly [bytes: number, revisions: readonly number[], keys: readonly Bytes[]];
+type ChangesItem = readonly [
+  bytes: number,
+  revisions: readonly number[],
+  keys: readonly Bytes[],
+  growths: readonly number[],
+  contents: readonly string[],
+];
 type ReplacedItem = readonly (KeyItem | null)[];
 type BoundsItem = readonly [revision: number, floor: number, compacted: number, lastBlock: number];
 
@@ -25,14 +39,17 @@ type BoundsItem = readonly [revision: number, floor: number, compacted: number, 
 export type KeyChange = {
   readonly revision: number;
   readonly key: Bytes;
+  /** Also null unless the reader has asked for it. */
   readonly previous: KeyValue | null;
   readonly current: KeyValue | null;
 };
 
 /** A change in memory, linked to its neighbours among the changes of the same key. */
-type Link = {
+export type Link = {
   readonly revision: number;
   readonly key: Bytes;
+  /** 1 if the change has created the key, -1 if it has deleted it, and otherwise 0. */
+  readonly growth: number;
   readonly block: Block;
   readonly position: number;
   earlier: Link | null;
@@ -42,6 +59,8 @@ type Link = {
 type Block = {
   readonly number: number;
   readonly links: Link[];
+  /** The ids of the large values that the changes have replaced. They are deleted with the block. */
+  readonly contents: string[];
   bytes: number;
   /** The replaced items, while the block has changes that are not in `StateItems` yet. */
   unflushed: (KeyItem | null)[] | null;
@@ -76,10 +95,18 @@ export class KeyHistory {
     [this.#revision, this.#floor, this.#compacted, this.#lastBlock] = items.peek<BoundsItem>(BOUNDS) ?? [
       0, 0, -1, 0,
     ];
-    for (const [name, [bytes, revisions, keys]] of items.scan<ChangesItem>(CHANGES)) {
+    for (const [name, [bytes, revisions, keys, growths, contents]] of items.scan<ChangesItem>(CHANGES)) {
       const number = Number(name.slice(CHANGES.length));
-      const block: Block = { number, links: [], bytes, unflushed: null, isStored: true };
-      for (const [position, key] of keys.entries()) this.#link(block, revisions[position] as number, key);
+      const block: Block = {
+        number,
+        links: [],
+        contents: [...contents],
+        bytes,
+        unflushed: null,
+        isStored: true,
+      };
+      for (const [position, key] of keys.entries())
+        this.#link(block, revisions[position] as number, key, growths[position] as number);
       this.#blocks.push(block);
       this.#bytes += bytes;
     }
@@ -117,14 +144,19 @@ export class KeyHistory {
   }
 
   /** Adds a change, and trims the oldest ones if the history is full. */
-  record(revision: number, key: Bytes, replaced: KeyItem | null): void {
-    if (this.#limitBytes === 0) return this.clear(revision);
+  record(revision: number, key: Bytes, replaced: KeyItem | undefined, growth: number): void {
+    const content = contentOf(replaced);
+    if (this.#limitBytes === 0) {
+      if (content !== undefined) this.#items.set(CONTENTS + content, undefined);
+      return this.clear(revision);
+    }
     const block = this.#openBlock();
-    const bytes = CHANGE_BYTES + key.length + estimateSize(replaced?.[1]);
+    const bytes = CHANGE_BYTES + key.length + sizeOf(replaced);
     block.unflushed ??= [...this.#readBlock(block)];
-    block.unflushed.push(replaced);
+    block.unflushed.push(replaced ?? null);
     block.bytes += bytes;
-    this.#link(block, revision, key);
+    if (content !== undefined) block.contents.push(content);
+    this.#link(block, revision, key, growth);
     this.#bytes += bytes;
     this.#revision = revision;
     this.#hasChanged = true;
@@ -162,39 +194,51 @@ export class KeyHistory {
     this.clear(revision);
     this.#floor = floor;
     this.#compacted = revision;
-    for (const { key } of latest) this.record(revision, key, null);
+    for (const { key, growth } of latest) this.record(revision, key, undefined, growth);
   }
 
-  /** Yields the changes in a range after a revision, oldest first. `after` must be at least `floor`. */
-  *changes(after: number, range: KeyRange): Generator<KeyChange, void> {
+  /** Yields the changes after one revision and up to another, oldest first. `after` must be at least `floor`. */
+  *between(after: number, through: number): Generator<Link, void> {
     const first = this.#blocks.findLastIndex((block) => lastRevision(block) <= after) + 1;
     for (const { links } of this.#blocks.slice(first)) {
       for (const link of links.slice(links.findLastIndex(({ revision }) => revision <= after) + 1)) {
-        const { revision, key, later } = link;
-        if (revision > this.revision) return;
-        if (!isInRange(range, key)) continue;
-        const previous = this.#readReplaced(link);
-        const current =
-          later === null ? this.#items.get<KeyItem>(STRING_KEYS + key) : this.#readReplaced(later);
-        yield {
-          revision,
-          key,
-          previous: previous && decodeKey(key, previous),
-          current: current ? decodeKey(key, current) : null,
-        };
+        if (link.revision > through) return;
+        yield link;
       }
     }
   }
 
-  /** Yields the keys of a range that have changed after `revision`, in order, each with its item at that revision. */
-  *undo(range: KeyRange, revision: number): Generator<readonly [Bytes, KeyItem | null], void> {
+  /** Reads the values of a change, whose revision must still be above `floor`. */
+  read(link: Link, withPrevious: boolean): KeyChange {
+    const { revision, key } = link;
+    const previous = withPrevious ? this.#readReplaced(link) : undefined;
+    const current = this.#readWritten(link);
+    return {
+      revision,
+      key,
+      previous: previous ? loadKey(this.#items, key, previous) : null,
+      current: current ? loadKey(this.#items, key, current) : null,
+    };
+  }
+
+  /** Returns how many more keys a range had at `through` than at `after`. */
+  measureGrowth(range: KeyRange, after: number, through: number): number {
+    let sum = 0;
+    for (const { key, growth } of this.between(after, through))
+      if (growth !== 0 && isInRange(range, key)) sum += growth;
+    return sum;
+  }
+
+  /** Returns the first key of a range that has changed after `revision`, with its item at that revision. */
+  findChanged(range: KeyRange, revision: number): KeyEntry | null {
     for (const [key, latest] of this.#latest.entries(range.from)) {
-      if (!isInRange(range, key)) return;
+      if (!isInRange(range, key)) break;
       if (latest.revision <= revision) continue;
       let link = latest;
       while (link.earlier !== null && link.earlier.revision > revision) link = link.earlier;
-      yield [key, this.#readReplaced(link)];
+      return [key, this.#readReplaced(link)];
     }
+    return null;
   }
 
   /** Writes the buffered changes to the replicated state. Call it before a checkpoint. */
@@ -210,12 +254,13 @@ export class KeyHistory {
     ] satisfies BoundsItem);
   }
 
-  #link(block: Block, revision: number, key: Bytes): void {
+  #link(block: Block, revision: number, key: Bytes, growth: number): void {
     const earlier = this.#latest.get(key) ?? null;
     // The changes of a key share one string.
     const link = {
       revision,
       key: earlier?.key ?? key,
+      growth,
       block,
       position: block.links.length,
       earlier,
@@ -231,7 +276,14 @@ export class KeyHistory {
     if (newest !== undefined && newest.bytes < Math.min(BLOCK_BYTES, this.#limitBytes / 8)) return newest;
     this.#storeNewest();
     this.#lastBlock += 1;
-    const block: Block = { number: this.#lastBlock, links: [], bytes: 0, unflushed: [], isStored: false };
+    const block: Block = {
+      number: this.#lastBlock,
+      links: [],
+      contents: [],
+      bytes: 0,
+      unflushed: [],
+      isStored: false,
+    };
     this.#blocks.push(block);
     return block;
   }
@@ -239,8 +291,14 @@ export class KeyHistory {
   #storeNewest(): void {
     const block = this.#blocks.at(-1);
     if (block?.unflushed == null) return;
-    const { links, bytes, unflushed } = block;
-    const changes: ChangesItem = [bytes, links.map(({ revision }) => revision), links.map(({ key }) => key)];
+    const { links, contents, bytes, unflushed } = block;
+    const changes: ChangesItem = [
+      bytes,
+      links.map(({ revision }) => revision),
+      links.map(({ key }) => key),
+      links.map(({ growth }) => growth),
+      [...contents],
+    ];
     const write = block.isStored ? 'set' : 'add';
     this.#items[write](nameOf(CHANGES, block), changes);
     this.#items[write](nameOf(REPLACED, block), unflushed);
@@ -252,8 +310,13 @@ export class KeyHistory {
     return block.unflushed ?? (this.#items.getLatest(nameOf(REPLACED, block)) as ReplacedItem);
   }
 
-  #readReplaced({ block, position }: Link): KeyItem | null {
-    return this.#readBlock(block)[position] as KeyItem | null;
+  #readReplaced({ block, position }: Link): KeyItem | undefined {
+    return this.#readBlock(block)[position] ?? undefined;
+  }
+
+  #readWritten({ key, growth, later }: Link): KeyItem | undefined {
+    if (growth < 0) return undefined;
+    return later === null ? this.#items.get<KeyItem>(STRING_KEYS + key) : this.#readReplaced(later);
   }
 
   #raiseFloor(floor: number): void {
@@ -275,6 +338,7 @@ export class KeyHistory {
       if (later === null) this.#latest.delete(key);
       else later.earlier = null;
     }
+    for (const id of block.contents) this.#items.set(CONTENTS + id, undefined);
     this.#bytes -= block.bytes;
     this.#floor = Math.max(this.#floor, lastRevision(block));
     if (!block.isStored) return;

@@ -1,15 +1,8 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { sameJson } from '../../../../machines/json.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
 import type { Transaction, TransactionResult } from '../../../../machines/keys/transactions.ts';
-import {
-  type Bytes,
-  isInRange,
-  isSingleKey,
-  type KeyRange,
-  type KeyValue,
-} from '../../../../machines/keys/values.ts';
+import type { Bytes, KeyRange, KeyValue } from '../../../../machines/keys/values.ts';
 import type {
   CompactOperation,
   KeyOperation,
@@ -21,55 +14,63 @@ import type {
 } from '../../../../machines/operations.ts';
 import { bytesToText } from '../../../protocol/key-bytes.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
-import { runToEnd, type Sliced } from '../../../util/sliced.ts';
-import { merged } from '../../../util/sorted-map.ts';
-import {
-  decodeKey,
-  encodeKey,
-  type KeyItem,
-  KeyRegisters,
-  leaseOf,
-  nameOfKey,
-  STRING_KEYS,
-} from '../key-registers.ts';
-import { estimateSize, type StateItems } from '../state-items.ts';
+import { costOf, runToEnd, type Sliced, Slicer } from '../../../util/sliced.ts';
+import { KeyRegisters, nameOfKey } from '../key-registers.ts';
+import type { StateItems } from '../state-items.ts';
 import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
+import {
+  CONTENTS,
+  type ContentItem,
+  contentOf,
+  encodeKey,
+  INLINE_BYTES,
+  type KeyItem,
+  leaseOf,
+  loadKey,
+  STRING_KEYS,
+  sizeOf,
+} from './key-items.ts';
+import { CompactedError, KeyView } from './key-view.ts';
 import { Leases, moveKey } from './leases.ts';
-import { findPage, Pager } from './paging.ts';
+import { KeySpans, SPAN_KEYS } from './spans.ts';
 import {
   checkRevision,
-  type KeyReader,
-  MAX_RESULT_LENGTH,
+  estimateResult,
+  JSON_RESULT,
   type Plan,
   planTransaction,
   type Refusal,
+  refuse,
 } from './transaction.ts';
 import { KeyWatches } from './watches.ts';
-
-/** Replacing a value of this size costs as much as writing one more small key. */
-const BYTES_PER_COST = 8 * 1024;
 
 type Read = ReadOperation | ReadLeaseOperation;
 type Change = Exclude<KeyOperation, Read> & Stamps;
 
 /** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
-export class KeyStore implements KeyReader {
+export class KeyStore {
   readonly leases: Leases;
   readonly deleted: DeletedBytes;
-  readonly watches = new KeyWatches(() => this.#history);
-  readonly #pager = new Pager(this);
+  readonly #getHistory = () => this.#history;
+  readonly watches = new KeyWatches(this.#getHistory);
+  /** Runs the reads of this node's clients. */
+  readonly reads = new Slicer();
   readonly #items: StateItems;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
+  readonly #spanKeys: number;
   #history: KeyHistory;
+  #spans: KeySpans;
+  /** How many large values the operation in progress has stored. */
+  #contents = 0;
   /** The revision of the operation in progress. */
   #index = 0;
-  /** The size of the value that the latest write has replaced. */
-  #replacedBytes = 0;
 
   /** @param historyBytes the size of the history; 0 for none */
-  constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>) {
+  constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>, spanKeys = SPAN_KEYS) {
+    this.#spanKeys = spanKeys;
+    this.#spans = new KeySpans(items, spanKeys);
     this.#items = items;
     this.#historyBytes = historyBytes;
     this.#history = new KeyHistory(items, historyBytes);
@@ -101,31 +102,60 @@ export class KeyStore implements KeyReader {
 
   /** Applies an entry with this revision. While it pauses, readers see the keys as they were before it. */
   *apply(op: Change, index: number): Sliced<Outcome> {
+    // An entry must not pause once its writes are visible, so this work is left from the one before.
+    if (this.#spans.needsSplit) yield* this.#spans.split();
     this.#index = index;
+    this.#contents = 0;
     const outcome = yield* this.#dispatch(op);
     this.watches.publish();
     return outcome;
   }
 
-  /** Evaluates a transaction that only reads, on this node's own state. */
-  query(transaction: Transaction, maxLength = MAX_RESULT_LENGTH): TransactionResult | Refusal {
-    const evaluate = (keys: KeyReader) => {
-      const plan = planTransaction(keys, transaction, this.revision, maxLength);
-      return plan.type === 'error' ? plan : plan.result;
-    };
-    const page = findPage(transaction);
-    return page === null ? evaluate(this) : this.#pager.read(page, evaluate);
+  /** Runs a read on a view of this node's own state, which is fixed when the work begins. */
+  *view<T>(work: (keys: KeyView) => Sliced<T>): Sliced<T | Refusal> {
+    const items = this.#items.freeze();
+    try {
+      return yield* work(new KeyView(items, this.#spans.counts.clone(), this.#getHistory));
+    } catch (error) {
+      if (error instanceof CompactedError) return refuse('compacted', error.message);
+      throw error;
+    } finally {
+      items.close();
+    }
+  }
+
+  /** Evaluates a transaction that only reads, on such a view. */
+  *query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | Refusal> {
+    const { leases } = this;
+    const plan = yield* this.view((keys) =>
+      planTransaction(transaction, { keys, leases, revision: keys.revision, format }),
+    );
+    return plan.type === 'error' ? plan : plan.result;
+  }
+
+  /** Estimates the length of a transaction's result. */
+  estimateResult(transaction: Transaction): number {
+    return estimateResult(this.#viewLive(), transaction);
   }
 
   /**
-   * Yields the keys of a range in order. The caller must finish before the next entry is applied.
+   * Yields the keys of a small range in order. The caller must finish before the next entry is applied.
    * @param revision at least `history.oldestReadable`. Default: the latest
    */
-  *scan(range: KeyRange, revision = this.#history.revision): Generator<KeyValue, void> {
-    const present = this.#scanPresent(range);
-    const isPast = revision < this.#history.revision;
-    for (const [key, item] of isPast ? merged([this.#history.undo(range, revision), present]) : present)
-      if (item !== null) yield decodeKey(key, item);
+  *scan(range: KeyRange, revision?: number): Generator<KeyValue, void> {
+    const keys = this.#viewLive();
+    for (const [key, item] of keys.walk(range, revision)) if (item !== undefined) yield keys.load(key, item);
+  }
+
+  /** Stores a key of a backup, which is at this position in the entry with this revision. */
+  importKey(name: string, item: KeyItem, revision: number, position: number): void {
+    const before = this.#items.peek<KeyItem>(name);
+    const replaced = contentOf(before);
+    if (replaced !== undefined) this.#items.set(CONTENTS + replaced, undefined);
+    this.#index = revision;
+    this.#contents = position;
+    this.#replace(name, before, item);
+    runToEnd(this.#spans.split());
   }
 
   /** Follows a snapshot that has replaced the items. It contains the history, so watches go on. */
@@ -133,7 +163,13 @@ export class KeyStore implements KeyReader {
     this.leases.reload();
     this.deleted.reload();
     this.#history = new KeyHistory(this.#items, this.#historyBytes);
+    this.#spans = new KeySpans(this.#items, this.#spanKeys);
     this.watches.resynchronize();
+  }
+
+  /** Follows an aborted restore, which has removed its items. */
+  reloadSpans(): void {
+    this.#spans = new KeySpans(this.#items, this.#spanKeys);
   }
 
   /** Follows a restore or a recovery, which changes keys without a record. No read or watch can reach across it. */
@@ -183,7 +219,13 @@ export class KeyStore implements KeyReader {
   }
 
   *#transact(transaction: Transaction & Stamps): Sliced<Outcome> {
-    const plan = planTransaction(this, transaction, this.#index, MAX_RESULT_LENGTH);
+    const setting = {
+      keys: this.#viewLive(),
+      leases: this.leases,
+      revision: this.#index,
+      format: JSON_RESULT,
+    };
+    const plan = yield* planTransaction(transaction, setting);
     if (plan.type === 'error') return plan;
     const refusal = yield* this.#writeAtomically(plan.writes, transaction);
     return refusal ?? { type: 'txn_ok', result: JSON.stringify(plan.result) };
@@ -194,16 +236,15 @@ export class KeyStore implements KeyReader {
     const refusal = this.deleted.check(writes, stamps);
     if (refusal !== null) return refusal;
     if (writes.length <= 1) runToEnd(this.#writeAll(writes));
-    else yield* this.#history.isolate(this.#items.isolate(this.#writeAll(writes)));
+    else yield* this.#history.isolate(this.#spans.isolate(this.#items.isolate(this.#writeAll(writes))));
     return null;
   }
 
   *#writeAll(writes: Plan['writes']): Sliced {
-    for (const [key, state] of writes) {
-      this.#write(key, state);
-      const isAsPlanned = sameJson(this.#items.get(STRING_KEYS + key) ?? null, state && encodeKey(state));
-      invariant(isAsPlanned, 'a register stores what the transaction planned', () => key);
-      yield 1 + this.#replacedBytes / BYTES_PER_COST;
+    for (const [key, state, stored] of writes) {
+      this.#write(key, state, stored);
+      invariant(this.#isAsPlanned(key, state), 'a register stores what the transaction planned', () => key);
+      yield costOf(key.length);
     }
   }
 
@@ -218,46 +259,66 @@ export class KeyStore implements KeyReader {
     return { type: 'compact_ok' };
   }
 
-  #write(bytes: Bytes, state: KeyValue | null): void {
+  #write(bytes: Bytes, state: KeyValue | null, stored?: KeyItem): void {
     const key = bytesToText(bytes);
-    if (state === null) return void this.#registers.perform({ type: 'delete', key }, this.#index);
+    if (state === null) return void this.#registers.perform({ type: 'delete', key }, this.#index, stored);
     const { value, encoding, lease } = state;
-    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#index);
+    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#index, stored);
+  }
+
+  /** A register keeps the very value that it is given, so no value needs a deep comparison. */
+  #isAsPlanned(key: Bytes, planned: KeyValue | null): boolean {
+    const item = this.#items.peek<KeyItem>(STRING_KEYS + key);
+    if (planned === null || item === undefined) return planned === null && item === undefined;
+    const stored = encodeKey(loadKey(this.#items, key, item));
+    const fields = encodeKey(planned);
+    return stored.length === fields.length && fields.every((field, i) => field === stored[i]);
   }
 
   #store(name: string, before: KeyItem | undefined, after: KeyItem | undefined): void {
-    if (before !== undefined) this.#items.set(name, after);
-    else if (after !== undefined) this.#items.add(name, after, { isCached: true });
-    else return;
+    if (before === undefined && after === undefined) return;
+    this.#replace(name, before, after);
     if (!name.startsWith(STRING_KEYS)) return;
     const key = name.slice(STRING_KEYS.length);
     const lease = leaseOf(after);
     if (lease !== null && lease !== leaseOf(before))
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
-    moveKey(this.#items, key, leaseOf(before), lease);
-    this.#replacedBytes = estimateSize(before?.[1]);
     if (after === undefined) this.deleted.add(key);
-    this.#history.record(this.#index, key, before ?? null);
+    this.#history.record(
+      this.#index,
+      key,
+      before,
+      Number(before === undefined) - Number(after === undefined),
+    );
   }
 
-  *#scanPresent(range: KeyRange): Generator<readonly [Bytes, KeyItem], void> {
-    const { from } = range;
-    if (!isInRange(range, from)) return;
-    const first = this.#items.get<KeyItem>(STRING_KEYS + from);
-    if (first !== undefined) yield [from, first];
-    if (isSingleKey(range)) return;
-    const prefix = commonPrefix(range);
-    for (const [name, item] of this.#items.scan<KeyItem>(STRING_KEYS + prefix, from.slice(prefix.length))) {
-      const key = name.slice(STRING_KEYS.length);
-      if (!isInRange(range, key)) return;
-      yield [key, item];
-    }
+  /** Writes or deletes the item of a key, and updates the indexes. */
+  #replace(name: string, before: KeyItem | undefined, after: KeyItem | undefined): void {
+    const isString = name.startsWith(STRING_KEYS);
+    const item = isString && after !== undefined ? this.#storeContent(after) : after;
+    if (before === undefined && item !== undefined) this.#items.add(name, item, { isCached: true });
+    else this.#items.set(name, item);
+    if (!isString) return;
+    const key = name.slice(STRING_KEYS.length);
+    moveKey(this.#items, key, leaseOf(before), leaseOf(after));
+    if (before === undefined) this.#spans.count(key, 1);
+    if (after === undefined) this.#spans.count(key, -1);
   }
-}
 
-/** Returns a prefix of all keys in a range. It keeps a scan from skipping over deleted keys far beyond the range. */
-function commonPrefix({ from, to }: KeyRange): Bytes {
-  let length = 0;
-  while (length < from.length && from[length] === to?.[length]) length += 1;
-  return from.slice(0, length);
+  /** Moves a large value to an item of its own. Their names ascend, so the storage engine appends them. */
+  #storeContent(item: KeyItem): KeyItem {
+    const bytes = sizeOf(item);
+    if (bytes <= INLINE_BYTES) return item;
+    const [written, value, created, version, lease = null, encoding = null] = item;
+    const digits = this.#index.toString(36);
+    const id = [digits.length.toString(36), digits, '/', this.#contents].join('');
+    this.#contents += 1;
+    this.#items.add(CONTENTS + id, [0, value] satisfies ContentItem);
+    return [written, null, created, version, lease, encoding, id, bytes];
+  }
+
+  /** Returns a view that is valid until the next write. */
+  #viewLive(): KeyView {
+    return new KeyView(this.#items, this.#spans.counts, this.#getHistory);
+  }
 }

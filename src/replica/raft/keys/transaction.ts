@@ -1,4 +1,5 @@
-import { canonical, lengthOf } from '../../../../machines/json.ts';
+import TinyQueue from 'tinyqueue';
+import { canonical } from '../../../../machines/json.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
 import {
   type Bounds,
@@ -16,7 +17,6 @@ import {
 import {
   ABSENT,
   type Bytes,
-  type Content,
   isInRange,
   type KeyRange,
   type KeyState,
@@ -26,9 +26,12 @@ import {
   viewOf,
 } from '../../../../machines/keys/values.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
-import { contentToBytes } from '../../../protocol/key-bytes.ts';
+import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
+import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
 import { estimateSize } from '../state-items.ts';
+import { decodeMetadata, encodeKey, type KeyEntry, type KeyItem, sizeOf } from './key-items.ts';
+import type { KeyView } from './key-view.ts';
 
 /** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
 export const MAX_RESULT_LENGTH = 4 * 1024 * 1024;
@@ -36,21 +39,34 @@ export const MAX_RESULT_LENGTH = 4 * 1024 * 1024;
 const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
 /** What a scanned key counts for, besides its value. */
 const SCANNED_KEY_BYTES = 500;
+/** `estimateResult` reads at most so many keys. */
+const ESTIMATED_KEYS = 500;
+/** The cost of searching the history for a past revision. */
+const PAST_COST = 100;
+/** About the length of a step's result without its keys, and of a key's other fields. */
+const RESULT_LENGTH = 80;
 
-/** The keys and leases as they are before a transaction. */
-export type KeyReader = {
-  /** The revision of the latest change to a key. */
-  readonly revision: number;
-  readonly history: { readonly oldestReadable: number };
+/** How a result leaves the node: as JSON or as bytes, of at most about this length. */
+export type ResultFormat = { readonly isJson: boolean; readonly maxLength: number };
+export const JSON_RESULT: ResultFormat = { isJson: true, maxLength: MAX_RESULT_LENGTH };
+
+/** The keys and leases as they are before a transaction, and what else its evaluation depends on. */
+export type Setting = {
+  readonly keys: KeyView;
   readonly leases: { has(id: string): boolean };
-  scan(range: KeyRange, revision?: number): Iterable<KeyValue>;
+  /** The revision of its writes. */
+  readonly revision: number;
+  readonly format: ResultFormat;
 };
 
-/** What a transaction answers, and what it writes, in order. Null deletes a key. */
+/** Null deletes the key. `stored` spares a second read of the item that the write replaces. */
+export type Write = readonly [key: Bytes, state: KeyValue | null, stored?: KeyItem | undefined];
+
+/** What a transaction answers, and what it writes, in order. */
 export type Plan = {
   readonly type: 'plan';
   readonly result: TransactionResult;
-  readonly writes: readonly (readonly [key: Bytes, state: KeyValue | null])[];
+  readonly writes: readonly Write[];
 };
 
 export type Refusal = Extract<Outcome, { type: 'error' }>;
@@ -70,25 +86,15 @@ export function checkRevision(revision: number, oldest: number, latest: number):
 
 /**
  * Evaluates a transaction without changing anything. So one that is refused at its last step has no effect.
- * @param revision the revision of its writes
- * @param maxLength the most characters of JSON that it may return
+ * @throws CompactedError if the history moves on during a pause, and drops a revision that a step reads
  */
-export function planTransaction(
-  stored: KeyReader,
-  transaction: Transaction,
-  revision: number,
-  maxLength: number,
-): Plan | Refusal {
-  const keys = new LimitedReader(stored);
-  const branch = chooseBranch(keys, transaction);
-  const refusal = checkSteps(keys, flatten(branch));
-  if (keys.isExhausted) return SCANS_TOO_MUCH;
+export function* planTransaction(transaction: Transaction, setting: Setting): Sliced<Plan | Refusal> {
+  const draft = new Draft(setting);
+  const branch = yield* draft.chooseBranch(transaction);
+  const refusal = draft.excess ?? checkSteps(setting, flatten(branch));
   if (refusal !== null) return refusal;
-  const draft = new Draft(keys, revision, maxLength);
-  const result = draft.runBranch(branch);
-  if (keys.isExhausted) return SCANS_TOO_MUCH;
-  if (!draft.isTooLarge) return { type: 'plan', result, writes: draft.writes };
-  return refuse('tooLarge', `the result has more than ${maxLength} characters; read fewer keys at a time`);
+  const result = yield* draft.runBranch(branch);
+  return draft.excess ?? { type: 'plan', result, writes: draft.writes };
 }
 
 const SCANS_TOO_MUCH = refuse(
@@ -96,73 +102,41 @@ const SCANS_TOO_MUCH = refuse(
   `the transaction scans more than ${MAX_SCANNED_BYTES} bytes besides its largest range; split it, or narrow its ranges`,
 );
 
-/** Limits the work of one transaction. Each node serves nothing else meanwhile, and repeats it in a replay. */
-class LimitedReader implements KeyReader {
-  readonly revision: number;
-  readonly history: KeyReader['history'];
-  readonly leases: KeyReader['leases'];
-  readonly #keys: KeyReader;
-  #totalBytes = 0;
-  #largestBytes = 0;
-
-  constructor(keys: KeyReader) {
-    this.revision = keys.revision;
-    this.history = keys.history;
-    this.leases = keys.leases;
-    this.#keys = keys;
-  }
-
-  /** Once this is true, scans are incomplete. */
-  get isExhausted(): boolean {
-    return this.#totalBytes - this.#largestBytes > MAX_SCANNED_BYTES;
-  }
-
-  *scan(range: KeyRange, revision?: number): Iterable<KeyValue> {
-    if (this.isExhausted) return;
-    const startBytes = this.#totalBytes;
-    for (const item of this.#keys.scan(range, revision)) {
-      this.#totalBytes += SCANNED_KEY_BYTES + estimateSize(item.value);
-      this.#largestBytes = Math.max(this.#largestBytes, this.#totalBytes - startBytes);
-      if (this.isExhausted) return;
-      yield item;
-    }
-  }
-}
-
-/** Estimates how many characters both branches would return on the present keys, up to `MAX_RESULT_LENGTH`. */
-export function estimateResult(keys: KeyReader, transaction: Transaction): number {
+/**
+ * Estimates how many characters both branches would return on the present keys. It reads no value and few keys, and
+ * assumes `MAX_RESULT_LENGTH` for more.
+ */
+export function estimateResult(keys: KeyView, transaction: Transaction): number {
   const written = new Map<Bytes, number>();
   let length = 0;
+  let keysLeft = ESTIMATED_KEYS;
   for (const step of listSteps(transaction)) {
-    if (step.type === 'put' && step.content !== 'keep')
-      written.set(step.key, (written.get(step.key) ?? 0) + estimateItem(step.key, step.content));
+    if (step.type === 'put' && step.content !== 'keep') {
+      const own = RESULT_LENGTH + step.key.length + estimateSize(step.content.value);
+      written.set(step.key, (written.get(step.key) ?? 0) + own);
+    }
     if (step.type === 'get') for (const [key, own] of written) if (isInRange(step.range, key)) length += own;
-    for (const item of scanReturned(keys, step)) {
-      length += estimateItem(item.key, item);
-      if (length >= MAX_RESULT_LENGTH) return MAX_RESULT_LENGTH;
+    if (step.type === 'get' && step.revision !== undefined) keysLeft -= PAST_COST;
+    if (keysLeft < 0) return MAX_RESULT_LENGTH;
+    let limit = (step.type === 'get' ? step.limit : undefined) ?? Number.POSITIVE_INFINITY;
+    for (const [key, item] of walkReturned(keys, step)) {
+      keysLeft -= 1;
+      if (keysLeft < 0) return MAX_RESULT_LENGTH;
+      if (limit === 0) break;
+      if (item === undefined) continue;
+      limit -= 1;
+      length += RESULT_LENGTH + key.length + sizeOf(item);
     }
   }
   return Math.min(length, MAX_RESULT_LENGTH);
 }
 
-function estimateItem(key: Bytes, { value }: Content): number {
-  return RESULT_LENGTH + key.length + lengthOf(value);
-}
-
-/** Yields the stored keys that a step may return. */
-function* scanReturned(keys: KeyReader, step: Leaf): Iterable<KeyValue> {
-  if (step.type !== 'get') {
-    if (step.returnsPrevious) yield* keys.scan(step.type === 'put' ? rangeOfKey(step.key) : step.range);
-    return;
-  }
-  if (step.returns === 'count') return;
-  const revision = Math.max(step.revision ?? keys.revision, keys.history.oldestReadable);
-  let left = step.limit ?? Number.POSITIVE_INFINITY;
-  for (const item of keys.scan(step.range, revision)) {
-    if (left === 0) return;
-    left -= 1;
-    yield item;
-  }
+/** Yields the stored keys from which a step takes its result. */
+function walkReturned(keys: KeyView, step: Leaf): Iterable<KeyEntry> {
+  if (step.type === 'get' ? step.returns === 'count' : !step.returnsPrevious) return [];
+  if (step.type === 'put') return keys.walk(rangeOfKey(step.key));
+  if (step.type === 'delete') return keys.walk(step.range);
+  return keys.walk(step.range, Math.max(step.revision ?? keys.revision, keys.oldestReadable));
 }
 
 /** The steps that the comparisons have chosen. */
@@ -173,25 +147,8 @@ type Branch = {
 };
 type Leaf = Exclude<Step, Transaction>;
 
-function chooseBranch(keys: KeyReader, { compare, success, failure }: Transaction): Branch {
-  const succeeded = compare.every((comparison) => holdsForRange(keys, comparison));
-  const steps = (succeeded ? success : failure).map((step) =>
-    step.type === 'txn' ? chooseBranch(keys, step) : step,
-  );
-  return { type: 'txn', succeeded, steps };
-}
-
 function flatten(step: Leaf | Branch): Leaf[] {
   return step.type === 'txn' ? step.steps.flatMap(flatten) : [step];
-}
-
-function holdsForRange(keys: KeyReader, comparison: Comparison): boolean {
-  let isEmpty = true;
-  for (const state of keys.scan(comparison.range)) {
-    if (!holds(state, comparison)) return false;
-    isEmpty = false;
-  }
-  return !isEmpty || (comparison.field !== 'value' && holds(ABSENT, comparison));
 }
 
 const ORDERS = { '=': [0], '!=': [-1, 1], '<': [-1], '>': [1] };
@@ -212,52 +169,67 @@ function order<T>(a: T, b: T): number {
 }
 
 /** Checks all puts before any read, as etcd does. */
-function checkSteps(keys: KeyReader, steps: readonly Leaf[]): Refusal | null {
+function checkSteps({ keys, leases }: Setting, steps: readonly Leaf[]): Refusal | null {
   for (const step of steps) {
     if (step.type !== 'put') continue;
     const { key, content, lease } = step;
-    if ((content === 'keep' || lease === 'keep') && [...keys.scan(rangeOfKey(key))].length === 0)
+    if ((content === 'keep' || lease === 'keep') && keys.find(key) === undefined)
       return refuse('keyNotFound', 'the key does not exist, so it has no value or lease to keep');
-    if (lease !== null && lease !== 'keep' && !keys.leases.has(lease)) return LEASE_NOT_FOUND;
+    if (lease !== null && lease !== 'keep' && !leases.has(lease)) return LEASE_NOT_FOUND;
   }
   for (const step of steps) {
     if (step.type !== 'get' || step.revision === undefined) continue;
-    const refusal = checkRevision(step.revision, keys.history.oldestReadable, keys.revision);
+    const refusal = checkRevision(step.revision, keys.oldestReadable, keys.revision);
     if (refusal !== null) return refusal;
   }
   return null;
 }
 
+/** The keys that a read returns, and how many its range has; null if the read has not passed them all. */
+type Selection = { readonly items: KeyValue[]; readonly hasMore: boolean; readonly count: number | null };
+type Ranked = { readonly key: Bytes; readonly item: KeyItem; readonly rank: Bytes | number };
+
 /** The keys with the writes of a transaction so far. */
 class Draft {
-  readonly writes: Plan['writes'][number][] = [];
-  readonly #keys: KeyReader;
-  readonly #writeRevision: number;
-  readonly #written = sortedMap<KeyValue | null>();
-  #lengthLeft: number;
+  readonly writes: Write[] = [];
+  /** The limit that the transaction has exceeded. Steps then read no more keys, and the results are incomplete. */
+  excess: Refusal | null = null;
+  readonly #setting: Setting;
+  readonly #keys: KeyView;
+  readonly #written = sortedMap<KeyItem | undefined>();
+  #length = 0;
+  readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
 
-  constructor(keys: KeyReader, revision: number, maxLength: number) {
-    this.#keys = keys;
-    this.#writeRevision = revision;
-    this.#lengthLeft = maxLength;
-  }
-
-  /** Once this is true, steps read no more keys, and the results are incomplete. */
-  get isTooLarge(): boolean {
-    return this.#lengthLeft < 0;
+  constructor(setting: Setting) {
+    this.#setting = setting;
+    this.#keys = setting.keys;
   }
 
   get #revision(): number {
-    return this.writes.length === 0 ? this.#keys.revision : this.#writeRevision;
+    return this.writes.length === 0 ? this.#keys.revision : this.#setting.revision;
   }
 
-  runBranch({ succeeded, steps }: Branch): TransactionResult {
-    const results = steps.map((step) => this.#run(step));
+  *chooseBranch({ compare, success, failure }: Transaction): Sliced<Branch> {
+    let succeeded = true;
+    for (const comparison of compare) succeeded &&= yield* this.#holdsForRange(comparison);
+    const steps: (Leaf | Branch)[] = [];
+    for (const step of succeeded ? success : failure)
+      steps.push(step.type === 'txn' ? yield* this.chooseBranch(step) : step);
+    return { type: 'txn', succeeded, steps };
+  }
+
+  *runBranch({ succeeded, steps }: Branch): Sliced<TransactionResult> {
+    const results: StepResult[] = [];
+    for (const step of steps) {
+      this.#lengthen(RESULT_LENGTH);
+      if (this.excess !== null) break;
+      results.push(yield* this.#run(step));
+      yield 1;
+    }
     return { type: 'txn', revision: this.#revision, succeeded, results };
   }
 
-  #run(step: Leaf | Branch): StepResult {
-    this.#lengthLeft -= RESULT_LENGTH;
+  #run(step: Leaf | Branch): Sliced<StepResult> {
     switch (step.type) {
       case 'txn':
         return this.runBranch(step);
@@ -270,96 +242,182 @@ class Draft {
     }
   }
 
-  #get(step: ReadStep): StepResult {
-    const { range, revision, returns, sort, limit = Number.POSITIVE_INFINITY } = step;
-    const items: KeyValue[] = [];
-    const needsValues = returns === 'values' || sort?.field === 'value';
-    let count = 0;
-    let matches = 0;
-    for (const item of revision === undefined ? this.#scan(range) : this.#keys.scan(range, revision)) {
-      if (this.isTooLarge) break;
-      count += 1;
-      if (
-        returns === 'count' ||
-        !isWithin(item.written, step.written) ||
-        !isWithin(item.created, step.created)
-      )
-        continue;
-      matches += 1;
-      if (sort === undefined && matches > limit) continue;
-      items.push(this.#charge(needsValues ? item : withoutValue(item)));
-      if (items.length > 2 * limit) this.#keepFirst(items, sort, limit);
+  *#holdsForRange(comparison: Comparison): Sliced<boolean> {
+    const needsValues = comparison.field === 'value';
+    let isEmpty = true;
+    for (const [key, item] of this.#walk(comparison.range)) {
+      yield this.#pass(key, item, needsValues);
+      if (item === undefined) continue;
+      if (this.excess !== null || !holds(this.#decode(key, item, needsValues), comparison)) return false;
+      isEmpty = false;
     }
-    this.#keepFirst(items, sort, limit);
-    const returned = returns === 'values' ? items : items.map(withoutValue);
-    return { type: 'get', revision: this.#revision, items: returned, count, hasMore: matches > limit };
+    return !isEmpty || (!needsValues && holds(ABSENT, comparison));
   }
 
-  /** Sorts the items, and drops those beyond the limit. Ties stay in the order of their keys. */
-  #keepFirst(items: KeyValue[], sort: ReadStep['sort'], limit: number): void {
-    if (sort === undefined || this.isTooLarge) return;
-    const { field, isDescending } = sort;
-    const ranks = new Map(
-      items.map((item) => [item, field === 'value' ? contentToBytes(item) : item[field]]),
+  *#get(step: ReadStep): Sliced<StepResult> {
+    if (step.revision !== undefined) yield PAST_COST;
+    let selection: Selection = { items: [], hasMore: false, count: null };
+    if (step.returns !== 'count')
+      selection = yield* step.sort === undefined
+        ? this.#selectFirst(step)
+        : this.#selectSorted(step, step.sort);
+    const { items, hasMore } = selection;
+    const count = selection.count ?? (yield* this.#count(step));
+    return { type: 'get', revision: this.#revision, items, count, hasMore };
+  }
+
+  *#selectFirst(step: ReadStep): Sliced<Selection> {
+    const needsValues = step.returns === 'values';
+    const items: KeyValue[] = [];
+    let count = 0;
+    for (const [key, item] of this.#walk(step.range, step.revision)) {
+      yield this.#pass(key, item, needsValues);
+      if (this.excess !== null) break;
+      if (item === undefined) continue;
+      count += 1;
+      if (!isWithinBounds(item, step)) continue;
+      if (items.length === step.limit) return { items, hasMore: true, count: null };
+      items.push(this.#addToResult(key, item, needsValues));
+    }
+    return { items, hasMore: false, count };
+  }
+
+  /** A heapsort, because it can pause after each key, and keeps only `limit` of them. Ties stay in the order of keys. */
+  *#selectSorted(step: ReadStep, { field, isDescending }: NonNullable<ReadStep['sort']>): Sliced<Selection> {
+    const { limit = Number.POSITIVE_INFINITY } = step;
+    const lastFirst = new TinyQueue<Ranked>(
+      [],
+      (a, b) => (isDescending ? -1 : 1) * order(b.rank, a.rank) || order(b.key, a.key),
     );
-    items.sort((a, b) => (isDescending ? -1 : 1) * order(ranks.get(a), ranks.get(b)));
-    for (const item of items.splice(limit)) this.#lengthLeft += JSON.stringify(item).length;
+    // The heap takes memory, too.
+    const weigh = ({ key, item }: Ranked) =>
+      RESULT_LENGTH + key.length + (field === 'value' ? sizeOf(item) : 0);
+    let count = 0;
+    let hasMore = false;
+    for (const [key, item] of this.#walk(step.range, step.revision)) {
+      yield this.#pass(key, item, field === 'value');
+      if (this.excess !== null) break;
+      if (item === undefined) continue;
+      count += 1;
+      if (!isWithinBounds(item, step)) continue;
+      const state = this.#decode(key, item, field === 'value');
+      const ranked = { key, item, rank: field === 'value' ? contentToBytes(state) : state[field] };
+      lastFirst.push(ranked);
+      hasMore = lastFirst.length > limit;
+      this.#lengthen(weigh(ranked) - (hasMore ? weigh(lastFirst.pop() as Ranked) : 0));
+    }
+    const items: KeyValue[] = [];
+    for (let last = lastFirst.pop(); last !== undefined && this.excess === null; last = lastFirst.pop()) {
+      yield costOf(last.key.length + sizeOf(last.item));
+      this.#lengthen(-weigh(last));
+      items.push(this.#addToResult(last.key, last.item, step.returns === 'values'));
+    }
+    return { items: items.reverse(), hasMore, count };
   }
 
-  #put({ key, content, lease, returnsPrevious }: PutStep): StepResult {
-    const [previous] = this.#scan(rangeOfKey(key));
-    const before = previous ?? ABSENT;
+  *#count({ range, revision }: ReadStep): Sliced<number> {
+    let count = yield* this.#keys.count(range, revision);
+    if (revision !== undefined) return count;
+    for (const [key, item] of this.#walkWritten(range)) {
+      const stored = this.#keys.find(key);
+      count += Number(item !== undefined) - Number(stored !== undefined);
+      yield this.#pass(key, stored, false);
+    }
+    return count;
+  }
+
+  *#put({ key, content, lease, returnsPrevious }: PutStep): Sliced<StepResult> {
+    const item = this.#written.has(key) ? this.#written.get(key) : this.#keys.find(key);
+    if (content === 'keep' || returnsPrevious) yield this.#pass(key, item, true);
+    const before = item === undefined ? ABSENT : this.#decode(key, item, content === 'keep');
     const { value, encoding } = content === 'keep' ? before : content;
     const write = { value, encoding, lease: lease === 'keep' ? before.lease : lease };
-    this.#write(key, { key, ...overwrite(before, write, this.#writeRevision) });
-    const isReturned = returnsPrevious && previous !== undefined;
-    return { type: 'put', revision: this.#revision, previous: isReturned ? this.#charge(previous) : null };
+    this.#write(key, { key, ...overwrite(before, write, this.#setting.revision) }, item);
+    const previous = returnsPrevious && item !== undefined ? this.#addToResult(key, item, true) : null;
+    return { type: 'put', revision: this.#revision, previous };
   }
 
-  #delete({ range, returnsPrevious }: DeleteStep): StepResult {
-    const deleted: Bytes[] = [];
+  *#delete({ range, returnsPrevious }: DeleteStep): Sliced<StepResult> {
     const previous: KeyValue[] = [];
-    for (const item of this.#scan(range)) {
-      if (this.isTooLarge) break;
-      deleted.push(item.key);
-      if (returnsPrevious) previous.push(this.#charge(item));
+    let count = 0;
+    for (const [key, item] of this.#walk(range)) {
+      yield this.#pass(key, item, returnsPrevious);
+      if (this.excess !== null) break;
+      if (item === undefined) continue;
+      count += 1;
+      if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
+      this.#write(key, null, item);
     }
-    for (const key of deleted) this.#write(key, null);
-    return { type: 'delete', revision: this.#revision, count: deleted.length, previous };
+    return { type: 'delete', revision: this.#revision, count, previous };
   }
 
-  #write(key: Bytes, state: KeyValue | null): void {
-    this.#written.set(key, state);
-    this.writes.push([key, state]);
+  #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
+    const isFirst = this.#written.set(key, state === null ? undefined : encodeKey(state));
+    this.writes.push([key, state, isFirst ? before : undefined]);
   }
 
-  /** Counts an item towards the length of the result. */
-  #charge(item: KeyValue): KeyValue {
-    this.#lengthLeft -= JSON.stringify(item).length;
-    return item;
+  #decode(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
+    return needsValue ? this.#keys.load(key, item) : decodeMetadata(key, item);
   }
 
-  *#scan(range: KeyRange): Iterable<KeyValue> {
-    const stored = this.#keys.scan(range);
-    if (this.writes.length === 0) return yield* stored;
-    for (const [key, item] of merged([this.#written.entries(range.from), byKey(stored)])) {
-      if (!isInRange(range, key)) return;
-      if (item !== null) yield item;
+  /** Decodes a key, and counts it towards the length of the result. */
+  #addToResult(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
+    const state = this.#decode(key, item, needsValue);
+    if (!this.#setting.format.isJson) {
+      this.#lengthen(RESULT_LENGTH + key.length + (needsValue ? sizeOf(item) : 0));
+      return state;
+    }
+    const printable = toPrintable(state);
+    this.#lengthen(JSON.stringify(printable).length);
+    return printable;
+  }
+
+  #lengthen(length: number): void {
+    const { maxLength } = this.#setting.format;
+    this.#length += length;
+    if (this.#length > maxLength)
+      this.excess ??= refuse(
+        'tooLarge',
+        `the result has more than ${maxLength} characters; read fewer keys at a time`,
+      );
+  }
+
+  /**
+   * Counts a key of the current scan, and returns the cost. Later writes wait for a transaction, so its work is limited.
+   * Keys that earlier entries have deleted do not count for that, because each node passes different ones.
+   */
+  #pass(key: Bytes, item: KeyItem | undefined, needsValue: boolean): number {
+    if (item === undefined && !this.#written.has(key)) return costOf(key.length);
+    const valueBytes = needsValue ? sizeOf(item) : 0;
+    const scanned = this.#scannedBytes;
+    scanned.total += SCANNED_KEY_BYTES + valueBytes;
+    scanned.current += SCANNED_KEY_BYTES + valueBytes;
+    scanned.largest = Math.max(scanned.largest, scanned.current);
+    if (scanned.total - scanned.largest > MAX_SCANNED_BYTES) this.excess ??= SCANS_TOO_MUCH;
+    return costOf(key.length + valueBytes);
+  }
+
+  /** Begins a scan. One at a named revision does not see the writes of the transaction. */
+  #walk(range: KeyRange, revision?: number): Iterable<KeyEntry> {
+    this.#scannedBytes.current = 0;
+    const stored = this.#keys.walk(range, revision);
+    if (revision !== undefined || this.writes.length === 0) return stored;
+    return merged([this.#walkWritten(range), stored]);
+  }
+
+  *#walkWritten(range: KeyRange): Iterable<KeyEntry> {
+    // A deletion writes during its scan.
+    for (const entry of this.#written.clone().entries(range.from)) {
+      if (!isInRange(range, entry[0])) return;
+      yield entry;
     }
   }
 }
 
-/** About the length of a step's result without its keys. */
-const RESULT_LENGTH = 80;
-
-function* byKey(items: Iterable<KeyValue>): Iterable<readonly [Bytes, KeyValue]> {
-  for (const item of items) yield [item.key, item];
+function isWithinBounds([written, , created]: KeyItem, step: ReadStep): boolean {
+  return isWithin(written, step.written) && isWithin(created, step.created);
 }
 
 function isWithin(revision: number, bounds: Bounds | undefined): boolean {
   return bounds === undefined || (revision >= bounds[0] && revision <= bounds[1]);
-}
-
-function withoutValue(item: KeyValue): KeyValue {
-  return { ...item, value: '', encoding: 'text' };
 }

@@ -1,17 +1,29 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
-import { estimateSize, unlessDamaged } from '../state-items.ts';
+import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../util/sliced.ts';
+import { estimateSize, isDamage } from '../state-items.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
 
 /** A watch that catches up gets batches of about this size. A revision is never split. */
 const BATCH_BYTES = 256 * 1024;
 const CHANGE_BYTES = 100;
+/** A larger batch reaches the sink in parts. */
+const PART_CHANGES = 256;
+/** The cost of comparing a key with a range. */
+const MATCH_COST = 1 / 64;
+/** Sending a value is about so many times as fast as reading it. */
+const SEND_SPEEDUP = 4;
 
 export type WatchSink = {
+  /** Whether changes come with the values that they have replaced. */
+  readonly needsPrevious?: boolean;
   /** False while the client does not read. The watch then waits for `resume`. */
   isReady(): boolean;
-  /** Takes the changes of one or more whole revisions, in order. */
-  send(changes: readonly KeyChange[]): void;
+  /**
+   * Takes the next changes, in order.
+   * @param hasMore the last revision continues in the next call, which follows even if the sink is not ready
+   */
+  send(changes: readonly KeyChange[], hasMore: boolean): void;
   /** Called instead if the history no longer has the next changes. The watch has then ended. */
   onCompacted(): void;
 };
@@ -29,13 +41,17 @@ type Watcher = {
   readonly sink: WatchSink;
   /** The sink needs no change up to this revision. While it is synced, it needs none up to `#published` either. */
   after: number;
-  /** The revision of the latest change that the sink has got, or the one after which the watch began. */
+  /** The latest revision that the sink has got in full, or the one after which the watch began. */
   delivered: number;
-  state: 'behind' | 'synced' | 'ended';
+  state: 'behind' | 'catchingUp' | 'synced' | 'ended';
 };
 
-/** The watches of one node. Nothing is queued for a slow client: it catches up from the history. */
+/**
+ * The watches of one node. Nothing is queued for a slow client: it catches up from the history, in slices. So does
+ * each watch for which a turn has no time left.
+ */
 export class KeyWatches {
+  readonly slicer = new Slicer();
   readonly #history: () => KeyHistory;
   /** The synced watchers. */
   readonly #ofKeys = new Map<Bytes, Set<Watcher>>();
@@ -60,7 +76,7 @@ export class KeyWatches {
       get isSynced() {
         return watcher.state === 'synced';
       },
-      resume: () => void unlessDamaged(() => this.#catchUp(watcher)),
+      resume: () => this.#resume(watcher),
       cancel: () => this.#end(watcher),
     };
   }
@@ -68,53 +84,115 @@ export class KeyWatches {
   /** Sends the changes of the entry that was just applied. */
   publish(): void {
     const history = this.#history();
-    if (this.#size > 0 && history.revision > this.#published) {
-      if (history.floor > this.#published) return this.resynchronize();
-      for (const [watcher, changes] of this.#distribute(history)) {
-        if (watcher.state !== 'synced' || watcher.after >= history.revision) continue;
-        if (watcher.sink.isReady()) deliver(watcher, changes);
-        else this.#fallBehind(watcher);
-      }
+    const hasNews = this.#size > 0 && history.revision > this.#published;
+    if (!hasNews) {
+      this.#published = history.revision;
+      return;
     }
-    this.#published = history.revision;
+    const batches = this.#distribute(history);
+    if (batches === null) return this.resynchronize();
+    const postponed: Watcher[] = [];
+    for (const [watcher, changes] of batches) {
+      if (watcher.state !== 'synced' || watcher.after >= history.revision) continue;
+      if (!this.slicer.hasTime) postponed.push(watcher);
+      else if (watcher.sink.isReady()) this.slicer.spend(deliver(watcher, changes, false));
+      else this.#fallBehind(watcher);
+    }
+    this.#postpone(postponed);
   }
 
-  /** Lets each watch catch up by itself, after the history has moved on by more than one entry. */
+  /** Lets each watch catch up by itself, after the history has moved on by more than one small entry. */
   resynchronize(): void {
-    const watchers = [this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]);
-    for (const watcher of watchers) this.#fallBehind(watcher);
-    this.#published = this.#history().revision;
-    for (const watcher of watchers) this.#catchUp(watcher);
+    this.#postpone([this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]));
   }
 
-  #distribute(history: KeyHistory): Map<Watcher, KeyChange[]> {
+  /** Moves on to the latest revision, with which these watchers must then catch up. */
+  #postpone(watchers: readonly Watcher[]): void {
+    for (const watcher of watchers) if (watcher.state === 'synced') this.#fallBehind(watcher);
+    this.#published = this.#history().revision;
+    for (const watcher of watchers) this.#resume(watcher);
+  }
+
+  /** Returns the unpublished changes of each watcher; null if they are gone, or are too much work for one turn. */
+  #distribute(history: KeyHistory): Map<Watcher, KeyChange[]> | null {
+    if (history.floor > this.#published) return null;
     const batches = new Map<Watcher, KeyChange[]>();
-    const add = (watcher: Watcher, change: KeyChange) => {
-      const batch = batches.get(watcher);
-      if (batch === undefined) batches.set(watcher, [change]);
-      else batch.push(change);
-    };
-    for (const change of history.changes(this.#published, ALL_KEYS)) {
-      for (const watcher of this.#ofKeys.get(change.key) ?? []) add(watcher, change);
-      for (const watcher of this.#ofRanges) if (isInRange(watcher.range, change.key)) add(watcher, change);
+    let cost = 0;
+    for (const link of history.between(this.#published, history.revision)) {
+      if (cost > SLICE_COST) return null;
+      const watchers = [...(this.#ofKeys.get(link.key) ?? [])];
+      for (const watcher of this.#ofRanges) if (isInRange(watcher.range, link.key)) watchers.push(watcher);
+      cost += MATCH_COST * (1 + this.#ofRanges.size + watchers.length);
+      if (watchers.length === 0) continue;
+      const change = history.read(
+        link,
+        watchers.some(({ sink }) => sink.needsPrevious),
+      );
+      cost += costOf(measure(change));
+      for (const watcher of watchers) {
+        const batch = batches.get(watcher);
+        if (batch === undefined) batches.set(watcher, [change]);
+        else batch.push(change);
+      }
     }
     return batches;
   }
 
-  #catchUp(watcher: Watcher): void {
-    const { range, sink } = watcher;
-    const history = this.#history();
-    while (watcher.state === 'behind') {
-      if (watcher.after < history.floor) {
+  #resume(watcher: Watcher): void {
+    if (watcher.state !== 'behind') return;
+    watcher.state = 'catchingUp';
+    this.slicer.start(this.#catchUp(watcher), (error) => {
+      // In both cases the node has stopped, which ends the streams of its watches.
+      if (!isDamage(error) && !this.slicer.isStopped) throw error;
+    });
+  }
+
+  *#catchUp(watcher: Watcher): Sliced {
+    const { sink } = watcher;
+    while (watcher.state === 'catchingUp') {
+      if (watcher.after < this.#history().floor) {
         this.#end(watcher);
         return sink.onCompacted();
       }
-      if (watcher.after >= history.revision) return this.#markSynced(watcher);
-      if (!sink.isReady()) return;
-      const batch = takeBatch(history.changes(watcher.after, range));
-      watcher.after = batch.through ?? history.revision;
-      if (batch.changes.length > 0) deliver(watcher, batch.changes);
+      if (watcher.after >= this.#published) return this.#markSynced(watcher);
+      if (!sink.isReady()) {
+        // The sink may have ended the watch.
+        if (watcher.state === 'catchingUp') watcher.state = 'behind';
+        return;
+      }
+      const changes = yield* this.#takeBatch(watcher);
+      for (let start = 0; start < changes.length && watcher.state === 'catchingUp'; start += PART_CHANGES) {
+        const part = changes.slice(start, start + PART_CHANGES);
+        yield deliver(watcher, part, changes[start + PART_CHANGES]?.revision === part.at(-1)?.revision);
+      }
     }
+  }
+
+  /** Reads a watcher's next revisions, and moves it past them. Reads none if the history loses them meanwhile. */
+  *#takeBatch(watcher: Watcher): Sliced<readonly KeyChange[]> {
+    const { range, sink, after } = watcher;
+    const history = this.#history();
+    const changes: KeyChange[] = [];
+    let through = this.#published;
+    let bytes = 0;
+    for (const link of history.between(after, through)) {
+      if (history !== this.#history() || history.floor > after) return [];
+      if (bytes >= BATCH_BYTES && link.revision !== changes.at(-1)?.revision) {
+        through = link.revision - 1;
+        break;
+      }
+      if (!isInRange(range, link.key)) {
+        yield MATCH_COST;
+        continue;
+      }
+      const change = history.read(link, sink.needsPrevious === true);
+      const size = measure(change);
+      changes.push(change);
+      bytes += size;
+      yield costOf(size);
+    }
+    watcher.after = through;
+    return changes;
   }
 
   #markSynced(watcher: Watcher): void {
@@ -141,30 +219,20 @@ export class KeyWatches {
   }
 }
 
-function deliver(watcher: Watcher, changes: readonly KeyChange[]): void {
-  const before = watcher.delivered;
-  for (const { revision } of changes) {
-    invariant(revision > before && revision >= watcher.delivered, "a watcher's revisions increase");
-    watcher.delivered = revision;
+/** Sends changes to a watcher's sink, and returns the cost. */
+function deliver(watcher: Watcher, changes: readonly KeyChange[], hasMore: boolean): number {
+  let latest = watcher.delivered + 1;
+  let cost = 0;
+  for (const change of changes) {
+    invariant(change.revision >= latest, "a watcher's revisions increase");
+    latest = change.revision;
+    cost += costOf(measure(change) / SEND_SPEEDUP);
   }
-  watcher.sink.send(changes);
+  watcher.delivered = hasMore ? latest - 1 : latest;
+  watcher.sink.send(changes, hasMore);
+  return cost;
 }
 
-const ALL_KEYS: KeyRange = { from: '', to: null };
-
-/** Takes the first revisions. The batch has all changes up to `through`, which is null if no change is left. */
-function takeBatch(all: Iterable<KeyChange>): {
-  readonly changes: KeyChange[];
-  readonly through: number | null;
-} {
-  const changes: KeyChange[] = [];
-  let bytes = 0;
-  for (const change of all) {
-    const { revision, key, previous, current } = change;
-    if (bytes >= BATCH_BYTES && revision !== changes.at(-1)?.revision)
-      return { changes, through: revision - 1 };
-    changes.push(change);
-    bytes += CHANGE_BYTES + key.length + estimateSize(previous?.value) + estimateSize(current?.value);
-  }
-  return { changes, through: null };
+function measure({ key, previous, current }: KeyChange): number {
+  return CHANGE_BYTES + key.length + estimateSize(previous?.value) + estimateSize(current?.value);
 }

@@ -1,0 +1,104 @@
+import type { Json } from '../../../../machines/json.ts';
+import {
+  type Bytes,
+  type Encoding,
+  isInRange,
+  isSingleKey,
+  type KeyRange,
+  type KeyState,
+  type KeyValue,
+} from '../../../../machines/keys/values.ts';
+import { damaged } from '../../../storage/storage-error.ts';
+import { estimateSize, type ItemReader, walk } from '../state-items.ts';
+
+/** How keys and their values are stored in the replicated state. */
+
+/** Name prefixes: `STRING_KEYS` before the bytes of a string key, and `OTHER_KEYS` for all other JSON keys. */
+export const STRING_KEYS = 'kv/';
+export const OTHER_KEYS = 'key/';
+
+/**
+ * A string key's value of more than `INLINE_BYTES` is an item of its own, which never changes. The key and the history
+ * only refer to it. So it is written once, and only a client that asks for it causes a read.
+ */
+export const CONTENTS = 'content/';
+export const INLINE_BYTES = 512;
+export type ContentItem = readonly [unused: 0, value: Json];
+
+/** A `KeyState` in checkpoints and snapshots. With a `content`, the value is null here. */
+export type KeyItem =
+  | readonly [...Basics]
+  | readonly [...Basics, lease: string | null, encoding: Encoding | null]
+  | readonly [
+      ...Basics,
+      lease: string | null,
+      encoding: Encoding | null,
+      content: string,
+      contentBytes: number,
+    ];
+type Basics = [written: number, value: Json, created: number, version: number];
+
+/** What a scan finds. It also reports deleted keys that it passes, so that it can pause between any number of them. */
+export type KeyEntry = readonly [key: Bytes, item: KeyItem | undefined];
+
+export function encodeKey({ written, value, created, version, lease, encoding }: KeyState): KeyItem {
+  if (lease === null && encoding === null) return [written, value, created, version];
+  return [written, value, created, version, lease, encoding];
+}
+
+/** Decodes a key with an empty value. */
+export function decodeMetadata(key: Bytes, item: KeyItem): KeyValue {
+  return decode(key, item, '', 'text');
+}
+
+/** Decodes a key with its value. @throws StorageError if that is damaged or missing */
+export function loadKey(items: ItemReader, key: Bytes, item: KeyItem): KeyValue {
+  return decode(key, item, loadValue(items, item), item[5] ?? null);
+}
+
+function decode(key: Bytes, item: KeyItem, value: Json, encoding: Encoding | null): KeyValue {
+  return { key, value, encoding, written: item[0], created: item[2], version: item[3], lease: leaseOf(item) };
+}
+
+export function loadValue(items: ItemReader, item: KeyItem): Json {
+  const id = contentOf(item);
+  if (id === undefined) return item[1];
+  // Bytes need no parsing, so they would gain little from the cache, and would push the keys out of it.
+  const content = items[item[5] === null ? 'get' : 'peek']<ContentItem>(CONTENTS + id);
+  if (content === undefined) throw items.reportDamage(damaged(`state item "${CONTENTS}${id}" is missing`));
+  return content[1];
+}
+
+export function leaseOf(item: KeyItem | undefined): string | null {
+  return item?.[4] ?? null;
+}
+
+/** The id of the item that holds the value; undefined for a small value. */
+export function contentOf(item: KeyItem | undefined): string | undefined {
+  return item?.[6];
+}
+
+/** About the size of the value, which is not read. */
+export function sizeOf(item: KeyItem | undefined): number {
+  return item?.[7] ?? estimateSize(item?.[1]);
+}
+
+/** Yields the keys of a range in order. The caller may pause between them. */
+export function walkKeys(items: ItemReader, range: KeyRange): Iterable<KeyEntry> {
+  if (isSingleKey(range)) return [[range.from, items.get<KeyItem>(STRING_KEYS + range.from)]];
+  return walkRange(items, range);
+}
+
+function* walkRange(items: ItemReader, range: KeyRange): Iterable<KeyEntry> {
+  for (const found of walk<KeyItem>(items, STRING_KEYS + commonPrefix(range), STRING_KEYS + range.from)) {
+    const key = found[0].slice(STRING_KEYS.length);
+    if (!isInRange(range, key)) return;
+    yield [key, found[1]];
+  }
+}
+
+function commonPrefix({ from, to }: KeyRange): Bytes {
+  let length = 0;
+  while (length < from.length && from[length] === to?.[length]) length += 1;
+  return from.slice(0, length);
+}

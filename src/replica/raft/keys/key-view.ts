@@ -1,0 +1,77 @@
+import { type Bytes, isSingleKey, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
+import type { Sliced } from '../../../util/sliced.ts';
+import { merged } from '../../../util/sorted-map.ts';
+import type { ItemReader } from '../state-items.ts';
+import type { KeyHistory } from './history.ts';
+import { type KeyEntry, type KeyItem, loadKey, STRING_KEYS, walkKeys } from './key-items.ts';
+import { countEntries, countKeys, type SpanCounts } from './spans.ts';
+
+/** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
+export class CompactedError extends Error {
+  override readonly name = 'CompactedError';
+}
+
+/** Reads the keys as they are at one revision, or were before it. */
+export class KeyView {
+  /** The revision of the latest change to a key. Before the first change it is 1, as in etcd. */
+  readonly revision: number;
+  readonly #changed: number;
+  readonly #items: ItemReader;
+  readonly #counts: SpanCounts;
+  readonly #history: () => KeyHistory;
+
+  /**
+   * @param items like `counts`, they must not change while the view is in use
+   * @param history returns the node's history, which may move on
+   */
+  constructor(items: ItemReader, counts: SpanCounts, history: () => KeyHistory) {
+    this.#changed = history().revision;
+    this.revision = Math.max(1, this.#changed);
+    this.#items = items;
+    this.#counts = counts;
+    this.#history = history;
+  }
+
+  get oldestReadable(): number {
+    return Math.min(this.revision, this.#history().oldestReadable);
+  }
+
+  /** Yields the keys of a range in order, without their large values. The caller may pause. @throws CompactedError */
+  walk(range: KeyRange, revision = this.revision): Iterable<KeyEntry> {
+    const present = walkKeys(this.#items, range);
+    return revision < this.#changed ? merged([this.#undo(range, revision), present]) : present;
+  }
+
+  find(key: Bytes): KeyItem | undefined {
+    return this.#items.get<KeyItem>(STRING_KEYS + key);
+  }
+
+  /** Reads the value of a key that `walk` has found. */
+  load(key: Bytes, item: KeyItem): KeyValue {
+    return loadKey(this.#items, key, item);
+  }
+
+  /** @throws CompactedError */
+  *count(range: KeyRange, revision = this.revision): Sliced<number> {
+    if (isSingleKey(range)) return yield* countEntries(this.walk(range, revision));
+    const growth =
+      revision < this.#changed ? this.#historyAt(revision).measureGrowth(range, revision, this.#changed) : 0;
+    return (yield* countKeys(this.#items, this.#counts, range)) - growth;
+  }
+
+  /** Yields the keys that have changed after `revision`, each with its item at that revision. */
+  *#undo({ from, to }: KeyRange, revision: number): Iterable<KeyEntry> {
+    for (let next = from; ; ) {
+      const entry = this.#historyAt(revision).findChanged({ from: next, to }, revision);
+      if (entry === null) return;
+      yield entry;
+      next = `${entry[0]}\0`;
+    }
+  }
+
+  #historyAt(revision: number): KeyHistory {
+    const history = this.#history();
+    if (revision >= history.oldestReadable) return history;
+    throw new CompactedError(`revision ${revision} is compacted; the oldest is ${history.oldestReadable}`);
+  }
+}

@@ -1,0 +1,217 @@
+import fc from 'fast-check';
+import { expect, it, vi } from 'vitest';
+import { type ReadStep, type Step, transactionOf } from '../../../machines/keys/transactions.ts';
+import { isInRange, type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
+import { HISTORY_BYTES } from '../../../src/replica/raft/keys/history.ts';
+import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
+import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
+import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+import { advance, runToEnd, type Sliced } from '../../../src/util/sliced.ts';
+
+const ALL = rangeOfPrefix('');
+const SPAN_KEYS = 4;
+
+function put(key: string, digit = 0): Step {
+  const value = `${digit}`.padEnd(digit % 2 === 0 ? INLINE_BYTES : 0);
+  return { type: 'put', key, content: { value, encoding: 'text' }, lease: null, returnsPrevious: false };
+}
+
+/** A store that counts the records which it reads from its disk. */
+class Store {
+  readonly items = new StateItems();
+  readonly keys = new KeyStore(this.items, HISTORY_BYTES, undefined, SPAN_KEYS);
+  readonly namesRead: string[] = [];
+  readonly #disk = new VolatileDisk();
+  #index = 1;
+
+  write(...steps: Step[]): void {
+    runToEnd(this.keys.apply(transactionOf(...steps), ++this.#index));
+  }
+
+  compact(): void {
+    runToEnd(this.keys.apply({ type: 'compact', revision: this.keys.revision }, ++this.#index));
+  }
+
+  /** Writes a checkpoint, and forgets everything else, as after a snapshot. */
+  reload(): void {
+    const checkpoint = { index: ++this.#index, term: 1, membership: membershipOf([]) };
+    this.keys.history.flush();
+    this.#disk.checkpoint(checkpoint, this.items.takeChanges(), () => {});
+    const reader = this.#disk.openSnapshot() as SnapshotReader;
+    const { namesRead } = this;
+    this.items.reset({
+      ...reader,
+      get(name) {
+        namesRead.push(name);
+        return reader.get(name);
+      },
+      *scan(prefix, from) {
+        for (const item of reader.scan(prefix, from)) {
+          namesRead.push(item[0]);
+          yield item;
+        }
+      },
+    });
+    this.keys.reload();
+    namesRead.length = 0;
+  }
+
+  /** Runs work, and returns the most records that it has read between two pauses. */
+  measureLongestStep(work: Sliced<unknown>): number {
+    let longest = 0;
+    for (let isDone = false; !isDone; ) {
+      const before = this.namesRead.length;
+      isDone = work.next().done === true;
+      longest = Math.max(longest, this.namesRead.length - before);
+    }
+    return longest;
+  }
+}
+
+function fill(count: number): Store {
+  const store = new Store();
+  for (let i = 0; i < count; i += 1) store.write(put(`k${i}`));
+  store.reload();
+  return store;
+}
+
+const key = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '\0', '\xff'), minLength: 1, maxLength: 2 });
+const range = fc.oneof(
+  fc.record({ from: key, to: fc.option(key) }),
+  key.map(rangeOfPrefix),
+  key.map(rangeOfKey),
+  fc.constant(ALL),
+);
+const write = fc.oneof(
+  { weight: 15, arbitrary: fc.tuple(key, fc.nat(9)).map((given) => put(...given)) },
+  range.map((range): Step => ({ type: 'delete', range, returnsPrevious: false })),
+);
+const writes = fc.array(fc.tuple(fc.array(write, { maxLength: 8 }), fc.boolean()), { minLength: 2 });
+const read: fc.Arbitrary<ReadStep> = fc.record(
+  {
+    type: fc.constant('get'),
+    range,
+    returns: fc.constantFrom('values', 'keys', 'count'),
+    limit: fc.nat(6),
+    sort: fc.record({
+      field: fc.constantFrom('key', 'value', 'created', 'version'),
+      isDescending: fc.boolean(),
+    }),
+  },
+  { requiredKeys: ['type', 'range', 'returns'] },
+);
+
+function evaluate(state: readonly KeyValue[], { range, returns, limit, sort }: ReadStep) {
+  const all = state.filter(({ key }) => isInRange(range, key));
+  if (returns === 'count') return { items: [], count: all.length, hasMore: false };
+  const rank = (item: KeyValue) => item[sort?.field ?? 'key'] as string;
+  all.sort((a, b) => (sort?.isDescending ? -1 : 1) * (Number(rank(a) > rank(b)) - Number(rank(a) < rank(b))));
+  const items = all.slice(0, limit).map((item) => (returns === 'keys' ? { ...item, value: '' } : item));
+  return { items, count: all.length, hasMore: items.length < all.length };
+}
+
+it('a read returns the state at its revision, whatever is written between its slices', () => {
+  const reads = fc.array(fc.tuple(read, fc.nat()), { minLength: 3 });
+  const property = fc.property(writes, reads, writes, (before, asked, during) => {
+    const store = new Store();
+    const apply = ([steps, reloads]: [Step[], boolean]) => {
+      store.write(...steps);
+      if (reloads) store.reload();
+      return { revision: store.keys.revision, state: [...store.keys.scan(ALL)] };
+    };
+    const past = before.map(apply);
+    const cases = asked.map(([step, n]) => ({
+      step,
+      ...(past.at(n % 2 ? -1 : n % past.length) as (typeof past)[0]),
+    }));
+    const work = store.keys.query(
+      transactionOf(...cases.map(({ step, revision }) => ({ ...step, revision }))),
+    );
+    for (const entry of during.slice(0, asked.length)) {
+      advance(work, 3);
+      apply(entry);
+    }
+    expect(runToEnd(work)).toMatchObject({ results: cases.map(({ state, step }) => evaluate(state, step)) });
+    store.write();
+    for (const [, [, count]] of store.items.scan<[0, number]>('span/'))
+      expect(count).toBeLessThanOrEqual(SPAN_KEYS);
+  });
+  fc.assert(property);
+});
+
+it('a read that begins between the slices of a deletion sees all keys, also after that has ended', () => {
+  const store = fill(20);
+  const count = { type: 'get', range: ALL, returns: 'count' } as const;
+  const transaction = transactionOf(count, { ...count, range: rangeOfKey('k0') });
+  const reads = Array.from(
+    store.keys.apply(transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }), 99),
+    () => {
+      const work = store.keys.query(transaction);
+      work.next();
+      return work;
+    },
+  );
+  for (const work of reads) expect(runToEnd(work)).toMatchObject({ results: [{ count: 20 }, { count: 1 }] });
+});
+
+it('a read of the past is refused if the history drops that revision between its slices', () => {
+  const store = fill(10);
+  const { revision } = store.keys;
+  store.write(put('k0', 2), put('k9', 2));
+  const work = store.keys.query(transactionOf({ type: 'get', range: ALL, returns: 'values', revision }));
+  work.next();
+  work.next();
+  store.compact();
+  expect(runToEnd(work)).toMatchObject({ reason: 'compacted' });
+});
+
+it('counts read few keys, and neither key lists nor deletions read a value', () => {
+  const store = fill(300);
+  const count = { type: 'get', range: { from: 'k1', to: 'k8' }, returns: 'count' } as const;
+  runToEnd(store.keys.query(transactionOf(count, { ...count, returns: 'keys', limit: 1 })));
+  expect(store.namesRead.length).toBeLessThan(60);
+  runToEnd(store.keys.query(transactionOf({ ...count, returns: 'keys' })));
+  store.write({ type: 'delete', range: ALL, returnsPrevious: false });
+  expect(store.namesRead.filter((name) => name.startsWith('content/'))).toEqual([]);
+});
+
+it('lists, sorts and comparisons pause often, also among deleted keys', () => {
+  const store = fill(1000);
+  const list = { type: 'get', range: ALL, returns: 'values' } as const;
+  const transaction = {
+    ...transactionOf(list, { ...list, sort: { field: 'value', isDescending: true } }),
+    compare: [{ range: ALL, field: 'version', operator: '<', operand: 2 }],
+  } as const;
+  expect(store.measureLongestStep(store.keys.query(transaction))).toBeLessThan(300);
+  store.write({ type: 'delete', range: ALL, returnsPrevious: false });
+  expect(store.measureLongestStep(store.keys.query(transaction))).toBeLessThan(300);
+});
+
+it('a watch gets a backlog and a large revision over many turns, and learns where a revision goes on', () => {
+  const store = fill(1500);
+  const turns: (() => void)[] = [];
+  const send = vi.fn();
+  const listSent = () => send.mock.calls.flatMap(([changes]) => changes);
+  const drain = () => {
+    for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) {
+      const before = listSent().length;
+      turn();
+      expect(listSent().length - before).toBeLessThan(400);
+    }
+  };
+  store.keys.watches.slicer.pace((run) => turns.push(run), 50);
+  store.keys.watches.open(ALL, 0, { isReady: () => true, send, onCompacted: expect.unreachable }).resume();
+  expect(send).not.toHaveBeenCalled();
+  drain();
+  expect(listSent()).toHaveLength(1500);
+  for (let i = 0; i < 1000; i += 1) store.write(put(`more${i}`, 1));
+  drain();
+  send.mockClear();
+  store.write({ type: 'delete', range: ALL, returnsPrevious: false });
+  drain();
+  expect(listSent()).toHaveLength(2500);
+  expect(send.mock.calls.map(([, hasMore]) => hasMore)).toEqual([...Array(9).fill(true), false]);
+});
