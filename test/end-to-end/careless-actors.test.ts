@@ -1,7 +1,7 @@
 import { afterAll, afterEach, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK } from '../support/more.ts';
 
 /** Deploys and bugs of the user's code, on real nodes. */
 
@@ -42,8 +42,8 @@ it('an acknowledged state survives a kill and changed code', async () => {
   expect((await account.create({ input: 1 })).context).toEqual({ cents: 0 });
 });
 
-it('code that blocks or throws late harms one actor, and stops no node', async () => {
-  const ids = ['n1', ...soakOnly('n2', 'n3')];
+it.runIf(SOAK)('code that blocks or throws late harms one actor, and stops no node', async () => {
+  const ids = ['n1', 'n2', 'n3'];
   const client = await start(...ids);
   const send = (type: string) => client.actor('careless', type).send({ type });
   const readActor = (type: string) => client.actor('careless', type).getSnapshot();

@@ -32,7 +32,9 @@ function writeRelease(directory: string, id: string) {
   return { module, price, outage };
 }
 
-describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', { timeout: 300_000 }, (store) => {
+const STORES = ['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])];
+
+describe.each(STORES)('on %s', { timeout: 300_000 }, (store) => {
   async function plan(ids: readonly string[]) {
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
     const place =
@@ -55,7 +57,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', { timeo
     return { nodes, client, start, listStates };
   }
 
-  it('SIGTERM for every process fails no promise', async () => {
+  it.runIf(SOAK || store === 'Raft')('SIGTERM for every process fails no promise', async () => {
     const { nodes, client, start, listStates } = await plan(['n1']);
     const gate = join(nodes.directory, 'gate');
     const output = () => nodes.output('n1');
@@ -100,45 +102,48 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', { timeo
     expect(await client.actor('healthy', 'b').send({ type: 'FINISH' })).toMatchObject({ value: 'succeeded' });
   });
 
-  it('a node hands over while its code does not load, and exits if that has changed or is gone', async () => {
-    const ids = ['n1', 'n2', ...(store === 'Raft' ? ['n3'] : [])];
-    const { nodes, client, start } = await plan(ids);
-    await Promise.all(ids.map((id) => start(id, writeRelease(nodes.directory, id).module)));
-    const sick = store === 'Raft' ? await leaderOf(nodes.urls) : 'n1';
-    const { module, price, outage } = writeRelease(nodes.directory, sick);
-    // An election also replaces the executor, so the latest one in the output may have a successor already.
-    const killExecutorsUntil = (text: string) =>
-      vi.waitFor(() => {
-        const output = nodes.output(sick);
-        const pid = Number([...output.matchAll(/loaded price 1 in (\d+)/g)].at(-1)?.[1]);
-        if (!output.includes(text)) process.kill(pid, 'SIGKILL');
-        expect(output).toContain(text);
-      }, PATIENCE);
-    const expectService = async () => {
-      const bought = await Promise.all(
-        [...'abcdefghij'].map((id) => client.actor('shop', id).send({ type: 'BUY' })),
-      );
-      expect(bought.map(({ context }) => context)).toEqual(Array(10).fill({ price: 1 }));
-    };
-    const expectExit = async () => {
-      await expect.poll(() => nodes.hasEnded(sick), PATIENCE).toBe(true);
-      expect(await nodes.stop(sick)).toBe(1);
-    };
+  it.runIf(SOAK || store === STORES.at(-1))(
+    'a node hands over while its code does not load, and exits if that has changed or is gone',
+    async () => {
+      const ids = ['n1', 'n2', ...(store === 'Raft' ? ['n3'] : [])];
+      const { nodes, client, start } = await plan(ids);
+      await Promise.all(ids.map((id) => start(id, writeRelease(nodes.directory, id).module)));
+      const sick = store === 'Raft' ? await leaderOf(nodes.urls) : 'n1';
+      const { module, price, outage } = writeRelease(nodes.directory, sick);
+      // An election also replaces the executor, so the latest one in the output may have a successor already.
+      const killExecutorsUntil = (text: string) =>
+        vi.waitFor(() => {
+          const output = nodes.output(sick);
+          const pid = Number([...output.matchAll(/loaded price 1 in (\d+)/g)].at(-1)?.[1]);
+          if (!output.includes(text)) process.kill(pid, 'SIGKILL');
+          expect(output).toContain(text);
+        }, PATIENCE);
+      const expectService = async () => {
+        const bought = await Promise.all(
+          [...'abcdefghij'].map((id) => client.actor('shop', id).send({ type: 'BUY' })),
+        );
+        expect(bought.map(({ context }) => context)).toEqual(Array(10).fill({ price: 1 }));
+      };
+      const expectExit = async () => {
+        await expect.poll(() => nodes.hasEnded(sick), PATIENCE).toBe(true);
+        expect(await nodes.stop(sick)).toBe(1);
+      };
 
-    writeFileSync(outage, '');
-    await killExecutorsUntil('a service is down');
-    await expectService();
-    rmSync(outage);
-    await nodes.ready(sick);
+      writeFileSync(outage, '');
+      await killExecutorsUntil('a service is down');
+      await expectService();
+      rmSync(outage);
+      await nodes.ready(sick);
 
-    writeFileSync(price, 'export const price = 2;');
-    await Promise.all([killExecutorsUntil('price.mjs has changed or is gone'), expectService()]);
-    await expectExit();
+      writeFileSync(price, 'export const price = 2;');
+      await Promise.all([killExecutorsUntil('price.mjs has changed or is gone'), expectService()]);
+      await expectExit();
 
-    writeRelease(nodes.directory, sick);
-    await start(sick, module);
-    rmSync(module);
-    await Promise.all([killExecutorsUntil('shop.mjs has changed or is gone'), expectService()]);
-    await expectExit();
-  });
+      writeRelease(nodes.directory, sick);
+      await start(sick, module);
+      rmSync(module);
+      await Promise.all([killExecutorsUntil('shop.mjs has changed or is gone'), expectService()]);
+      await expectExit();
+    },
+  );
 });

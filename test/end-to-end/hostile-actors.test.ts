@@ -41,7 +41,9 @@ function isAlive(pid: number | undefined): boolean {
   return /^\s*[^Z\s]/.test(stdout);
 }
 
-describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
+const STORES = ['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])];
+
+describe.each(STORES)('on %s', (store) => {
   const ids = store === 'Raft' ? ['n1', ...soakOnly('n2', 'n3')] : ['n1'];
   let nodes: ServedCluster;
   let options: readonly string[];
@@ -147,24 +149,27 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     expect(listStarts('slow')).toHaveLength(1);
   });
 
-  it('lets a promise finish before a planned stop, and ends the executor with a killed node', async () => {
-    await send('bystander/payer', 'WAIT');
-    await expect.poll(() => listStarts('payer'), PATIENCE).toHaveLength(1);
-    expect(await nodes.stop(owner)).toBe(0);
-    nodes.run(owner, ...options);
-    await nodes.ready(owner);
-    expect(await read('bystander/payer')).toMatchObject({ value: 'over' });
-    expect(
-      ids
-        .map((id) => nodes.output(id))
-        .join()
-        .match(/call bystander\/payer/g),
-    ).toHaveLength(1);
+  it.runIf(SOAK || store === STORES.at(-1))(
+    'lets a promise finish before a planned stop, and ends the executor with a killed node',
+    async () => {
+      await send('bystander/payer', 'WAIT');
+      await expect.poll(() => listStarts('payer'), PATIENCE).toHaveLength(1);
+      expect(await nodes.stop(owner)).toBe(0);
+      nodes.run(owner, ...options);
+      await nodes.ready(owner);
+      expect(await read('bystander/payer')).toMatchObject({ value: 'over' });
+      expect(
+        ids
+          .map((id) => nodes.output(id))
+          .join()
+          .match(/call bystander\/payer/g),
+      ).toHaveLength(1);
 
-    if (store === 'Raft') owner = await leaderOf(nodes.urls);
-    await expect.poll(() => isAlive(listStarts('listener').at(-1)), PATIENCE).toBe(true);
-    const pid = listStarts('listener').at(-1) as number;
-    await nodes.stop(owner, 'SIGKILL');
-    await expect.poll(() => isAlive(pid), PATIENCE).toBe(false);
-  });
+      if (store === 'Raft') owner = await leaderOf(nodes.urls);
+      await expect.poll(() => isAlive(listStarts('listener').at(-1)), PATIENCE).toBe(true);
+      const pid = listStarts('listener').at(-1) as number;
+      await nodes.stop(owner, 'SIGKILL');
+      await expect.poll(() => isAlive(pid), PATIENCE).toBe(false);
+    },
+  );
 });

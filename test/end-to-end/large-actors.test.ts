@@ -12,46 +12,50 @@ const PATIENCE = { timeout: 200_000, interval: 500 };
 const SIZE = SOAK ? 1000 : 200;
 
 describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
-  it(`${SIZE} child machines and a context at the size limit survive kill -9`, {
-    timeout: 400_000,
-  }, async () => {
-    const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
-    const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
-    const nodes = await ServedCluster.plan(['n1']);
-    const client = connect(nodes.urls, { deadlineMs: PATIENCE.timeout, timeoutMs: 30_000 });
-    onTestFinished(() => {
-      client.close();
-      return nodes.end();
-    });
-    const start = () => {
-      nodes.run('n1', '--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000', ...place);
-      return nodes.ready('n1');
-    };
-    const ledger = join(nodes.directory, 'ledger');
-    const [fanOut, essay] = [client.actor('fanOut', 'a'), client.actor('essay', 'a')];
-    const readItems = async () =>
-      ((await fanOut.getSnapshot())?.context as { items: number[] } | undefined)?.items ?? [];
+  it.runIf(SOAK || store === 'Raft')(
+    `${SIZE} child machines and a context at the size limit survive kill -9`,
+    {
+      timeout: 400_000,
+    },
+    async () => {
+      const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
+      const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
+      const nodes = await ServedCluster.plan(['n1']);
+      const client = connect(nodes.urls, { deadlineMs: PATIENCE.timeout, timeoutMs: 30_000 });
+      onTestFinished(() => {
+        client.close();
+        return nodes.end();
+      });
+      const start = () => {
+        nodes.run('n1', '--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000', ...place);
+        return nodes.ready('n1');
+      };
+      const ledger = join(nodes.directory, 'ledger');
+      const [fanOut, essay] = [client.actor('fanOut', 'a'), client.actor('essay', 'a')];
+      const readItems = async () =>
+        ((await fanOut.getSnapshot())?.context as { items: number[] } | undefined)?.items ?? [];
 
-    await start();
-    for (const length of [1_048_000, 1_048_000, 1_048_000, 855_000])
-      await essay.send({ type: 'WRITE', text: 'x'.repeat(length) });
-    await fanOut.create({ input: { size: SIZE, ledger } });
-    await expect.poll(async () => (await readItems()).length, PATIENCE).toBeGreaterThan(SIZE / 5);
-    await nodes.stop('n1', 'SIGKILL');
-    writeFileSync(`${ledger}.gate`, '');
-    await start();
+      await start();
+      for (const length of [1_048_000, 1_048_000, 1_048_000, 855_000])
+        await essay.send({ type: 'WRITE', text: 'x'.repeat(length) });
+      await fanOut.create({ input: { size: SIZE, ledger } });
+      await expect.poll(async () => (await readItems()).length, PATIENCE).toBeGreaterThan(SIZE / 5);
+      await nodes.stop('n1', 'SIGKILL');
+      writeFileSync(`${ledger}.gate`, '');
+      await start();
 
-    await expect.poll(async () => (await fanOut.getSnapshot())?.status, PATIENCE).toBe('done');
-    expect((await readItems()).sort((a, b) => a - b)).toEqual([...Array(SIZE).keys()]);
-    const calls = readFileSync(ledger, 'utf8').trim().split('\n');
-    const keys = calls.map((line) => line.slice(line.indexOf(' ')));
-    expect(calls.length).toBeGreaterThan(SIZE);
-    expect([new Set(calls).size, new Set(keys).size]).toEqual([SIZE, SIZE]);
+      await expect.poll(async () => (await fanOut.getSnapshot())?.status, PATIENCE).toBe('done');
+      expect((await readItems()).sort((a, b) => a - b)).toEqual([...Array(SIZE).keys()]);
+      const calls = readFileSync(ledger, 'utf8').trim().split('\n');
+      const keys = calls.map((line) => line.slice(line.indexOf(' ')));
+      expect(calls.length).toBeGreaterThan(SIZE);
+      expect([new Set(calls).size, new Set(keys).size]).toEqual([SIZE, SIZE]);
 
-    const { context } = await essay.send({ type: 'WRITE', text: '.' });
-    expect((context as { text: string }).text.length).toBe(3_999_001);
-    await expect(essay.send({ type: 'WRITE', text: 'x'.repeat(1000) })).rejects.toThrow(
-      'more than 4000000 characters',
-    );
-  });
+      const { context } = await essay.send({ type: 'WRITE', text: '.' });
+      expect((context as { text: string }).text.length).toBe(3_999_001);
+      await expect(essay.send({ type: 'WRITE', text: 'x'.repeat(1000) })).rejects.toThrow(
+        'more than 4000000 characters',
+      );
+    },
+  );
 });

@@ -138,13 +138,13 @@ async function run(mode: Mode) {
         prng.pick(NODES),
         prng.pick(NODES),
       );
-      await sleep(SOAK ? 10 : 40);
+      await sleep(10);
     }
   });
   // Each of these keys gets one write on each side of a partition. No later write may hide the loss of one.
   const contested: string[] = [];
   try {
-    for (let round = 0; round < (SOAK ? 2 * MORE : 1); round += 1) {
+    for (let round = 0; round < 2 * MORE; round += 1) {
       const [victim, other] = [0, 1].map((i) => NODES[(SEED + round + i) % NODES.length]) as [string, string];
       const key = `contested-${round}`;
       contested.push(key);
@@ -171,7 +171,7 @@ async function run(mode: Mode) {
   return { result, contested, history, cluster };
 }
 
-it('loses no acknowledged write in mode vv', async () => {
+it.runIf(SOAK)('loses no acknowledged write in mode vv', async () => {
   const { result, contested, cluster } = await run('vv');
   expect(result, `SEED=${SEED}`).toMatchObject({ lost: 0 });
   expect(result.covered).toBeGreaterThan(0);

@@ -5,7 +5,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { serveCommand } from '../../src/cli/serve.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import { SOAK } from '../support/more.ts';
-import { ServedCluster } from './served-cluster.ts';
+import { EmbeddedCluster } from './embedded-cluster.ts';
+import { leaderOf, ServedCluster } from './served-cluster.ts';
 
 let cluster: ServedCluster | null = null;
 
@@ -45,33 +46,45 @@ describe('actorum serve', () => {
     },
   );
 
-  it('serves every key through every node, survives the loss of one, and hands its leadership over before it stops', async () => {
-    // A busy machine must not replace the leader before the test stops it.
-    const timing = ['--election-timeout-ms', '3000'];
-    cluster = await ServedCluster.start(['n1', 'n2', 'n3'], ...timing);
-    const [first, second, third] = cluster.urls as [string, string, string];
-    const { index } = await send(`${first}/kv/a`, 'PUT', { b: [1] });
-    expect((await send(`${second}/kv/a`)).body).toEqual({ b: [1] });
-    expect((await send(`${third}/kv/a`, 'GET', undefined, { 'actorum-index': index })).body).toEqual({
-      b: [1],
-    });
-    const { body } = await send(`${first}/members`);
-    const { leader } = body as { readonly leader: string };
-    await cluster.stop(leader, 'SIGKILL');
-    const left = ['n1', 'n2', 'n3'].filter((id) => id !== leader);
-    for (const id of left) {
-      // Requests wait for the next leader.
-      expect((await send(`${cluster.url(id)}/kv/${id}`, 'PUT', id)).status).toBe(200);
-    }
-    cluster.run(leader, ...timing);
-    await cluster.ready(leader);
-    expect((await send(`${cluster.url(leader)}/kv/${left[0]}`)).body).toBe(left[0]);
+  it.runIf(SOAK)(
+    'serves every key through every node, survives the loss of one, and hands its leadership over before it stops',
+    async () => {
+      // A busy machine must not replace the leader before the test stops it.
+      const timing = ['--election-timeout-ms', '3000'];
+      cluster = await ServedCluster.start(['n1', 'n2', 'n3'], ...timing);
+      const [first, second, third] = cluster.urls as [string, string, string];
+      const { index } = await send(`${first}/kv/a`, 'PUT', { b: [1] });
+      expect((await send(`${second}/kv/a`)).body).toEqual({ b: [1] });
+      expect((await send(`${third}/kv/a`, 'GET', undefined, { 'actorum-index': index })).body).toEqual({
+        b: [1],
+      });
+      const { body } = await send(`${first}/members`);
+      const { leader } = body as { readonly leader: string };
+      await cluster.stop(leader, 'SIGKILL');
+      const left = ['n1', 'n2', 'n3'].filter((id) => id !== leader);
+      for (const id of left) {
+        // Requests wait for the next leader.
+        expect((await send(`${cluster.url(id)}/kv/${id}`, 'PUT', id)).status).toBe(200);
+      }
+      cluster.run(leader, ...timing);
+      await cluster.ready(leader);
+      expect((await send(`${cluster.url(leader)}/kv/${left[0]}`)).body).toBe(left[0]);
 
-    const next = ((await send(`${first}/members`)).body as { readonly leader: string }).leader;
-    expect(await cluster.stop(next)).toBe(0);
-    expect(cluster.output(next)).toMatch(/finishing(?:.|\n)* leads, term/);
-    const other = next === 'n1' ? 'n2' : 'n1';
-    expect((await send(`${cluster.url(other)}/kv/a`, 'PUT', 1)).status).toBe(200);
+      const next = ((await send(`${first}/members`)).body as { readonly leader: string }).leader;
+      expect(await cluster.stop(next)).toBe(0);
+      expect(cluster.output(next)).toMatch(/finishing(?:.|\n)* leads, term/);
+      const other = next === 'n1' ? 'n2' : 'n1';
+      expect((await send(`${cluster.url(other)}/kv/a`, 'PUT', 1)).status).toBe(200);
+    },
+  );
+
+  it('hands its leadership over before it stops', async () => {
+    const ids = ['n1', 'n2', 'n3'];
+    const nodes = await EmbeddedCluster.start(ids, '--election-timeout-ms', '3000');
+    const leader = await leaderOf(ids.map((id) => nodes.url(id)));
+    await nodes.stop(leader);
+    const leaders = nodes.log(leader).match(/\S+(?= leads, term)/g);
+    expect(ids.filter((id) => id !== leader)).toContain(leaders?.at(-1));
   });
 
   it.runIf(SOAK)('joins a running cluster with one command, and is a voter in the end', async () => {

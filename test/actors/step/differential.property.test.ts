@@ -9,7 +9,7 @@ import { load } from '../../../src/actors/step/restore.ts';
 import { STILL } from '../../../src/testing/scenario/world.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
-import { MORE, SOAK } from '../../support/more.ts';
+import { MORE, SOAK, soakOnly } from '../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 import { EVENTS, randomSystem, VALUES, World } from '../random-system.ts';
 
@@ -202,7 +202,7 @@ it.each([
 
 it.each([
   ['newest', newest],
-  ['oldest', oldest as unknown as typeof newest],
+  ...soakOnly<[[string, typeof newest]]>(['oldest', oldest as unknown as typeof newest]),
 ])(
   'wide and nested children equal those of the %s XState, with and without a restart after each step',
   async (_, x) => {

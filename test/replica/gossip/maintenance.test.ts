@@ -221,9 +221,9 @@ describe('a node that starts from an old copy of its directory', () => {
 });
 
 it.each<readonly [string, number]>([
-  ['cut off', 1000],
+  ['cut off', 100],
   ['connected', 100],
-  ...soakOnly(['connected', 1000] as const),
+  ...soakOnly(['cut off', 1000] as const, ['connected', 1000] as const),
 ])('keeps vectors short while a node that is %s restarts %d times', (link, restarts) => {
   const cluster = new Operated('vv');
   cluster.change('n1', 'k', 0);

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { ChangeHistory } from '../../../src/stores/raft/change-history.ts';
 import type { ClusterNode } from '../../../src/stores/raft/node.ts';
@@ -19,6 +19,17 @@ async function started(machineAt: ConstructorParameters<typeof RaftCluster>[0]):
   await cluster.run();
   return cluster;
 }
+
+it('a leader whose code does not load hands over', async () => {
+  const cluster = await started(() => counter(1));
+  const { name, node } = cluster.leader;
+  const core = node?.core as ClusterNode;
+  vi.spyOn(core.executor, 'problem', 'get').mockReturnValue('the code does not load');
+  await cluster.run();
+  expect(cluster.leader.name).not.toBe(name);
+  await cluster.send('a', 'ADD');
+  expect(cluster.stored('a')).toMatchObject(all(1));
+});
 
 it('only the leader runs the machine, so other code on other nodes and a restart change nothing', async () => {
   const ran: string[] = [];

@@ -107,12 +107,15 @@ describe.concurrent('a conflict store that does not', () => {
     expect(text).toMatch(/^FAILED: vv: /m);
   });
 
-  test('loses acknowledged writes when a write replaces what its client has not seen', async () => {
-    const { code, text, results } = await refuted('overwrite', ['--mode', 'vv']);
-    expect(code).toBe(1);
-    expect(survivalOf(results).lost).toBeGreaterThan(0);
-    expect(text).toMatch(/^FAILED: vv: the write of \d+ to key \d+ at n\d .* is lost: /m);
-  });
+  test.runIf(SOAK)(
+    'loses acknowledged writes when a write replaces what its client has not seen',
+    async () => {
+      const { code, text, results } = await refuted('overwrite', ['--mode', 'vv']);
+      expect(code).toBe(1);
+      expect(survivalOf(results).lost).toBeGreaterThan(0);
+      expect(text).toMatch(/^FAILED: vv: the write of \d+ to key \d+ at n\d .* is lost: /m);
+    },
+  );
 
   test('loses acknowledged writes when its nodes forget what they have said', async () => {
     const { code, results } = await refuted('forgets', [...KILLED, '--mode', 'vv']);
@@ -121,7 +124,7 @@ describe.concurrent('a conflict store that does not', () => {
     expect(results.anomalies.every(({ type }) => type === 'lost-write')).toBe(true);
   });
 
-  test('is wrong in lww when an earlier timestamp wins', async () => {
+  test.runIf(SOAK)('is wrong in lww when an earlier timestamp wins', async () => {
     // The earliest entry of a key may be a deletion, and then nothing is held: one of several keys shows it.
     const { code, text } = await refuted('oldest', ['--mode', 'lww', '--key-count', '8']);
     expect(code).toBe(1);

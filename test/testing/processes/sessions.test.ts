@@ -66,7 +66,7 @@ describe.concurrent('sessions', () => {
     expect(run.text).toMatch(/^LINEARIZABLE: /m);
   });
 
-  test('are not to be trusted when a follower claims more than it has applied', async () => {
+  test.runIf(SOAK)('are not to be trusted when a follower claims more than it has applied', async () => {
     const { code, text, results } = await caught((seconds) =>
       tested('boasting', ['--time-limit', String(seconds), ...TWO_NODES]),
     );
