@@ -141,6 +141,7 @@ const KINDS_OF_TESTS = [
   'machines/models',
   'machines/raft/paper',
   'end-to-end/maintenance',
+  'server/guarantees',
   'maelstrom/golden',
 ];
 
