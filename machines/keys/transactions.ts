@@ -81,6 +81,7 @@ export type TransactionResult = Extract<StepResult, { type: 'txn' }>;
 export type RefusalReason =
   | 'compacted'
   | 'diskFull'
+  | 'noRoomToDelete'
   | 'futureRevision'
   | 'keyNotFound'
   | 'leaseExists'

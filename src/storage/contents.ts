@@ -20,6 +20,10 @@ const SLICE_BYTES = 256 * 1024;
 /** Under load, a checkpoint is written so many times as fast as the log brings changes for the next one. */
 const PACE = 1.25;
 const MIN_SLICE = 1 / 8;
+/** Entries that change more items than this, such as large deletions, leave a surplus. */
+const MAX_ITEMS_PER_ENTRY = 16;
+/** A commit takes one more slice for so many items of a checkpoint's surplus, up to a limit. */
+const SURPLUS = { itemsPerSlice: 2000, maxSlices: 16 } as const;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
 type CheckpointJob<V> = {
@@ -52,6 +56,7 @@ export class Contents<V> {
   isLagging = false;
   /** How many items the latest checkpoint has changed for each entry of the log. */
   #itemsPerEntry = 1;
+  #surplusSlices = 0;
 
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
     this.#engine = engine;
@@ -92,7 +97,8 @@ export class Contents<V> {
    * a batch with entries, so it gets no more than that.
    */
   slicesIn({ entries }: Draft<V>): number {
-    return entries === 0 ? 1 : Math.max(MIN_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
+    const paced = Math.max(MIN_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
+    return (entries === 0 ? 1 : paced) + this.#surplusSlices;
   }
 
   /**
@@ -229,7 +235,10 @@ export class Contents<V> {
     const generation = isFirst ? nextGeneration : state.generation;
     if (isFirst) this.#head = { ...this.#head, nextGeneration: nextGeneration + 1 };
     const table = new Table(this.#engine, this.#codec, stateTable(generation), state, this.#written);
-    this.#itemsPerEntry = changes.length / (checkpoint.index - (before?.index ?? 0));
+    const entries = checkpoint.index - (before?.index ?? 0);
+    this.#itemsPerEntry = Math.min(MAX_ITEMS_PER_ENTRY, changes.length / entries);
+    const surplus = Math.max(0, changes.length - MAX_ITEMS_PER_ENTRY * entries);
+    this.#surplusSlices = Math.min(SURPLUS.maxSlices, Math.floor(surplus / SURPLUS.itemsPerSlice));
     this.#job = { checkpoint, generation, table, changes, done, written: 0, replaced: [] };
   }
 

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
+import type { RaftSettings } from '../../machines/raft/settings.ts';
 import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
@@ -23,6 +24,8 @@ export class EmbeddedCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'actorum-embedded-'));
   /** The data directories of nodes that do not use the folder of their name in `directory`. */
   readonly dataDirs = new Map<string, string>();
+  /** Settings for which the command has no option. */
+  settings: Partial<RaftSettings> = {};
   readonly #nodes = new Map<string, Serving>();
   readonly #httpPorts = new Map<string, number>();
   readonly #logs = new Map<string, string>();
@@ -83,7 +86,7 @@ export class EmbeddedCluster {
     const serving =
       checked &&
       (await serve(
-        checked,
+        { ...checked, settings: { ...checked.settings, ...this.settings } },
         codeOf(new ActorTypes(this.#machines.map((machine) => ({ name: machine.id, machine })))),
         log,
       ));

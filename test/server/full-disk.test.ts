@@ -5,9 +5,11 @@ import { setTimeout } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { assign, fromPromise, setup } from 'xstate';
 import { adminCommand } from '../../src/cli/admin.ts';
+import { connect } from '../../src/client/index.ts';
 import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
+import { SOAK } from '../support/more.ts';
 import { freePorts } from '../support/ports.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { readText, sendPlainly } from './plain-request.ts';
@@ -162,6 +164,39 @@ it.for(['leader', 'follower'])(
     expect((await ask(cluster.url('n2'), 'GET', '/kv/kept')).text).toBe(VALUE);
   },
 );
+
+// A checkpoint writes a removal record for each key before it frees any. That once ended the node, at each start again.
+it('a full disk refuses a deletion that it cannot record, and accepts its parts', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const root =
+    mountSmallDisk(cluster, 'n1', SOAK ? 160 : 28) ?? skip('this user may not mount a file system');
+  await cluster.run('n1');
+  const succeed = (method: string, path: string, body?: unknown) =>
+    expect.poll(() => cluster.ask('n1', method, path, body), PATIENCE).toMatchObject({ status: 200 });
+  const lease = (await cluster.ask('n1', 'POST', '/leases', { ttlMs: 3_600_000 })).body.id;
+  const parts = Array.from({ length: SOAK ? 300 : 12 }, (_, part) => `seen/${part}/`);
+  for (const part of parts) {
+    const keys = Array.from({ length: 100 }, (_, i) => `${part}${i}`.padEnd(200, '-'));
+    await succeed('POST', '/txn', { success: keys.map((key) => ({ type: 'put', key, value: true, lease })) });
+  }
+  await succeed('POST', '/compact', {});
+  await cluster.stop('n1');
+  writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root)));
+  await cluster.run('n1');
+
+  for (const path of ['/kv?prefix=seen/', `/leases/${lease}`]) {
+    const { status, text } = await ask(cluster.url('n1'), 'DELETE', path);
+    expect([status, text]).toEqual([503, expect.stringMatching(/Delete in parts.*"applied":false/)]);
+  }
+  expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toHaveLength(100 * parts.length);
+  // Together, the parts are too large as well. The client retries the refused ones.
+  const client = connect([cluster.url('n1')], { deadlineMs: 100_000 });
+  onTestFinished(() => client.close());
+  await Promise.all(parts.map((part) => client.deletePrefix(part)));
+  expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toEqual([]);
+  await succeed('DELETE', `/leases/${lease}`);
+  expect(cluster.failure('n1')).toBe(null);
+});
 
 it('a node starts on a full disk without its ballast, too', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);

@@ -100,6 +100,7 @@ export class MemoryNode implements ServedNode {
       isRestoring: false,
       readObstacle: null,
       isRecovering: false,
+      isStalled: false,
       match: { n1: this.index },
       failure: null,
       ...this.state,

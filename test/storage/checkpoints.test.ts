@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
@@ -53,6 +53,17 @@ function shown(reader: SnapshotReader | null): { [value: string]: number } {
 }
 
 describe('a checkpoint that takes many commits', () => {
+  it('stays in slices if a single entry has changed all its items', () => {
+    const { engine, disk } = begun();
+    const commit = vi.spyOn(engine, 'commit');
+    disk.checkpoint(at(2), items('new', 0, 1000), () => {});
+    const entry = { term: 1, op: null, origin: null, number: 0, bytes: 1 };
+    disk.write({ type: 'persist', hardState: null, log: { from: 4, entries: [entry] } });
+    disk.sync(() => {});
+    finish(engine);
+    expect(Math.max(...commit.mock.calls.map(([puts]) => puts.length))).toBeLessThan(MANY);
+  });
+
   it('becomes visible only when it is complete', () => {
     const { engine, disk } = begun();
     disk.checkpoint(at(3), items('new'), () => {});

@@ -103,7 +103,7 @@ export class IdempotencyRecords {
     if (stored === null) {
       const outcome = yield* work;
       // The client retries this refusal under the same key.
-      if (outcome.type === 'error' && outcome.reason === 'diskFull') return { index, outcome };
+      if (outcome.type === 'error' && outcome.reason === 'noRoomToDelete') return { index, outcome };
       const result = { index, outcome, hash: requestHash };
       if (!isPlainKey(key)) this.record(key, result);
       else if (outcome.type !== 'error') this.record(key, result, { retentionMs: RETENTION_MS.plain });

@@ -179,6 +179,11 @@ export class RaftReplica {
     return peers.length === 0 && membership.voters.length > 0;
   }
 
+  /** True while work on the replicated state takes more than one turn. */
+  get isApplying(): boolean {
+    return !this.#queue.isIdle;
+  }
+
   /** True while a restart would repeat much work, such as a large deletion. A checkpoint is then on its way. */
   get hasUnsavedWork(): boolean {
     return (

@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
 import type { DescMessage, Message, MessageInitShape } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { bufferCount, filter, interval, map, takeUntil } from 'rxjs';
+import { interval, startWith, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
+import { describeStall } from '../../stores/raft/health.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { Limits } from '../http/limits.ts';
@@ -108,7 +109,7 @@ export class Calls {
     });
     try {
       this.#admit(caller, this.#streams.size);
-      if (caller.requiresLeader) this.#requireLeader(responses);
+      this.#endIfCutOff(caller, responses);
       await method.serve(this.#member, this.#pace(caller, requests, responses), responses);
       responses.end(null);
     } catch (error) {
@@ -137,14 +138,17 @@ export class Calls {
     return this.#member.node.status().leader !== null;
   }
 
-  #requireLeader(responses: ResponseStream<Response>): void {
-    const losses = interval(1000).pipe(
-      map(() => this.#hasLeader),
-      bufferCount(LEADERLESS_SECONDS, 1),
-      filter((samples) => !samples.includes(true)),
-      takeUntil(responses.ended),
-    );
-    losses.subscribe(() => responses.end(etcdError('noLeader')));
+  /** Ends a stream when it would miss changes, so that its client resumes on another member. */
+  #endIfCutOff(caller: Caller, responses: ResponseStream<Response>): void {
+    const { node } = this.#member;
+    let leaderlessSeconds = 0;
+    const seconds = interval(1000).pipe(startWith(0), takeUntil(responses.ended));
+    seconds.subscribe(() => {
+      const { leader, isStalled } = node.status();
+      leaderlessSeconds = leader === null && caller.requiresLeader ? leaderlessSeconds + 1 : 0;
+      if (leaderlessSeconds === LEADERLESS_SECONDS) responses.end(etcdError('noLeader'));
+      if (isStalled) responses.end(new RpcError(status.UNAVAILABLE, describeStall(node.id)));
+    });
   }
 
   /** Takes a stream's next request only when the client has read the earlier responses. */

@@ -43,7 +43,8 @@ export function etcdError(name: keyof typeof ERRORS): RpcError {
 export function toRpcError(outcome: Answer['outcome']): RpcError {
   if (outcome.type !== 'error') return new RpcError(status.INTERNAL, `unexpected outcome ${outcome.type}`);
   const { reason, code, text } = outcome;
-  if (reason === 'tooLarge') return new RpcError(status.RESOURCE_EXHAUSTED, text);
+  if (reason === 'tooLarge' || reason === 'noRoomToDelete')
+    return new RpcError(status.RESOURCE_EXHAUSTED, text);
   if (reason !== undefined) return etcdError(reason);
   return code === ERROR.timeout ? etcdError('timeout') : new RpcError(status.UNAVAILABLE, text);
 }

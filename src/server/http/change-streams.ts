@@ -60,7 +60,7 @@ export function asEvents(response: EventSink, cursorOf: (index: number) => strin
 
 /**
  * Emits at each interval whether the node is in contact with its cluster. It is not if it has known no leader twice in a
- * row. Its streams should then end, because they may be missing changes.
+ * row, or is stalled. Its streams should then end, because they may be missing changes.
  */
 export function observeContact(
   node: Pick<ServedNode, 'status'>,
@@ -73,7 +73,7 @@ export function observeContact(
     map(() => node.status().leader !== null),
     startWith(true),
     pairwise(),
-    map(([before, now]) => before || now),
+    map(([before, now]) => (before || now) && !node.status().isStalled),
   );
 }
 

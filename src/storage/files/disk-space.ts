@@ -20,6 +20,9 @@ const MIB = 1024 * 1024;
 /** The reserve is a quarter of the file system, within these limits. */
 const RESERVE_BYTES = { min: 12 * MIB, max: 256 * MIB } as const;
 
+/** Some deletions are always accepted, because nothing else makes room. */
+const MIN_DELETION_BYTES = MIB / 16;
+
 /** The ballast is half of the reserve, up to this size. */
 const MAX_BALLAST_BYTES = 32 * MIB;
 const BALLAST_FILE = 'ballast';
@@ -112,4 +115,9 @@ export class DiskSpace {
 /** The space that a node leaves free on a file system of this size. */
 export function reserveOf(totalBytes: number): number {
   return Math.min(RESERVE_BYTES.max, Math.max(RESERVE_BYTES.min, Math.floor(totalBytes / 4)));
+}
+
+/** The space that deletions may take until a checkpoint has freed their data: all room, and half of the reserve. */
+export function roomForDeletions({ freeBytes, reusableBytes, roomBytes }: DiskUse): number {
+  return Math.max(MIN_DELETION_BYTES, Math.floor((freeBytes + reusableBytes + roomBytes) / 2));
 }

@@ -3,6 +3,7 @@ import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
+import { roomForDeletions } from '../../storage/files/disk-space.ts';
 import { messageOf } from '../../util/format.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 
@@ -32,10 +33,11 @@ export class Compactor {
     this.#watch = watch;
   }
 
-  /** Forces a checkpoint if the disk is full, because no writes arrive then to trigger one. Call it every second. */
+  /** Forces a checkpoint if writes or deletions lack room, because none arrive then to trigger one. Call it every second. */
   tick(): void {
-    if (!this.#watch.use.isFull || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex)
-      return;
+    const { use } = this.#watch;
+    const lacksRoom = use.isFull || this.#replica.state.keys.deleted.unsaved > roomForDeletions(use) / 2;
+    if (!lacksRoom || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {
       this.#isReclaiming = false;

@@ -8,7 +8,7 @@ import type { Line } from '../../host/lines.ts';
 import { packageVersion } from '../../host/package.ts';
 import type { Notice } from '../../protocol/notice.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import type { DiskUse } from '../../storage/files/disk-space.ts';
+import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
@@ -50,6 +50,8 @@ const REPORT = v.object({
   appliedIndex: count,
   hasLog: v.boolean(),
   isRecovering: v.boolean(),
+  isStalled: v.boolean(),
+  deletionLimit: v.optional(count),
   disk: v.nullable(
     v.object({
       totalBytes: count,
@@ -86,6 +88,8 @@ const NOT_A_MEMBER = `${MESSAGE_START}"not a member"}`;
 export const REPORT_MS = 1000;
 /** A member's health report is ignored once it is this old, and the member then counts as unreachable. */
 const STALE_MS = 5000;
+/** A node is stalled when it has applied none of the entries that it lacks for this many ticks. */
+const STALL_TICKS = 5;
 /** The interval at which the progress of a lagging follower is logged. */
 const PROGRESS_MS = 5000;
 
@@ -111,6 +115,9 @@ export class HealthMonitor {
   readonly #version = packageVersion();
   #etcdUrl: string | undefined;
   #followers: Report['followers'] = [];
+  /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
+  #standstill = { index: 0, ticks: 0 };
+  #deletionLimit: number | undefined;
 
   constructor(host: HealthHost) {
     this.#host = host;
@@ -123,8 +130,47 @@ export class HealthMonitor {
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
     this.#followers = this.#meter.measure(context, reachable, (to) => replica.sentTo(to), monotonicMs());
     this.#host.disk?.tick();
+    this.#deletionLimit = undefined;
+    this.#checkProgress();
     this.sendReport();
     this.#logCatchUps();
+  }
+
+  /** True if the cluster commits entries and this node applies none, as when its disk hangs. */
+  get isStalled(): boolean {
+    const { index, ticks } = this.#standstill;
+    return ticks >= STALL_TICKS && index === this.#host.replica.state.appliedIndex;
+  }
+
+  #checkProgress(): void {
+    const { id, replica, notify } = this.#host;
+    const { commitIndex, peers } = replica.raft.snapshot.context;
+    const index = replica.state.appliedIndex;
+    const isBehind =
+      index < Math.max(commitIndex, ...peers.map((peer) => this.#reportOf(peer)?.appliedIndex ?? 0));
+    const standsStill = isBehind && index === this.#standstill.index && !replica.isApplying;
+    this.#standstill = { index, ticks: standsStill ? this.#standstill.ticks + 1 : 0 };
+    if (this.#standstill.ticks === STALL_TICKS) notify({ kind: 'slow follower', text: describeStall(id) });
+  }
+
+  /** Returns the total of `DeletedBytes` that the disks of all members have room for; undefined if none has a disk. */
+  findDeletionLimit(): number | undefined {
+    const { peers, progress, log } = this.#host.replica.raft.snapshot.context;
+    let lowest = this.#ownDeletionLimit();
+    for (const peer of peers) {
+      const { deletionLimit, appliedIndex = 0 } = this.#reportOf(peer) ?? {};
+      const needsSnapshot = Math.max(appliedIndex, progress[peer]?.match ?? 0) < log.base.index;
+      if (deletionLimit !== undefined && !needsSnapshot)
+        lowest = Math.min(lowest ?? deletionLimit, deletionLimit);
+    }
+    return lowest;
+  }
+
+  /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
+  #ownDeletionLimit(): number | undefined {
+    const { disk, replica } = this.#host;
+    if (disk !== null) this.#deletionLimit ??= replica.state.keys.deleted.saved + roomForDeletions(disk.use);
+    return this.#deletionLimit;
   }
 
   announceEtcd(url: string): void {
@@ -226,6 +272,7 @@ export class HealthMonitor {
     const warnings: string[] = [];
     if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
+    if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
     if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
     if (version !== this.#version)
       warnings.push(`${id} runs version ${version}, and ${this.#host.id} runs ${this.#version}`);
@@ -246,6 +293,8 @@ export class HealthMonitor {
       appliedIndex: state.appliedIndex,
       hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
+      isStalled: this.isStalled,
+      deletionLimit: this.#ownDeletionLimit(),
       disk: this.#host.disk?.use ?? null,
       followers: this.#followers,
     };
@@ -279,6 +328,10 @@ export class HealthMonitor {
       notify({ kind: isTooSlow ? 'slow follower' : 'catching up', text });
     }
   }
+}
+
+export function describeStall(node: string): string {
+  return `${node} applies no committed entries, so it serves no streams; unless it is receiving a snapshot, check its disk`;
 }
 
 function isReport({ text }: Line): boolean {

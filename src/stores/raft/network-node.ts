@@ -7,7 +7,7 @@ import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { notSupported } from '../../actors/model/errors.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, pause, wallMs } from '../../host/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
@@ -18,7 +18,7 @@ import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
-import type { DiskUse } from '../../storage/files/disk-space.ts';
+import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { DiskWatch } from '../disk-watch.ts';
@@ -64,6 +64,10 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
+/** `DeletedBytes` assumes the worst case. Neighbouring keys need so many times less. */
+const DELETION_MARGIN = 8;
+/** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
+const LAST_CHECKPOINT_MS = 10_000;
 /**
  * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while a large message is
  * in transit. After that, the timer fires anyway.
@@ -118,6 +122,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
         hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
+        findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
         types,
         store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
@@ -181,9 +186,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /**
    * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
    * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same.
+   *
+   * It also waits if the disk has lost the room for deletions that the leader has accepted. The node then stays up.
    */
   #hasRoomForCheckpoint(): boolean {
-    return this.#historyFits(this.#health.measureDisk());
+    const disk = this.#health.measureDisk();
+    if (disk === undefined) return true;
+    return this.#historyFits(disk) && this.keys.deleted.unsaved <= DELETION_MARGIN * roomForDeletions(disk);
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
@@ -205,6 +214,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   protected override lacksSpace(): boolean {
     return this.#gate.lacksSpace;
+  }
+
+  protected override isStalled(): boolean {
+    return this.#health.isStalled;
   }
 
   init(): Promise<boolean> {
@@ -299,6 +312,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
+    if (this.#compactor !== null) await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
     // Unless the node has already failed, wait for the replica to drain. Stop waiting if the last disk sync fails.
     if (this.failure === null) {
       await new Promise<void>((resolve) => {

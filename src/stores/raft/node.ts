@@ -213,6 +213,11 @@ export class ClusterNode implements NodeCore {
     return [this.keys.reads, this.keys.watches.slicer];
   }
 
+  /** Always false here; `NetworkNode` compares its progress with the reports of the other members. */
+  protected isStalled(): boolean {
+    return false;
+  }
+
   get openRequests(): number {
     return this.#open.size;
   }
@@ -279,6 +284,7 @@ export class ClusterNode implements NodeCore {
       isRestoring: state.isRestoring,
       readObstacle: this.replica.readGate.obstacle,
       isRecovering: isRecovering(context),
+      isStalled: this.isStalled(),
       failure: this.failure,
     };
   }

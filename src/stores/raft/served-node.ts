@@ -41,6 +41,8 @@ export type NodeStatus = {
   readonly readObstacle: ReadObstacle | null;
   /** True while the node may not vote, because it may have lost log entries (decision 0029). */
   readonly isRecovering: boolean;
+  /** True if the node has applied none of the cluster's new entries for some seconds. Its streams must then end. */
+  readonly isStalled: boolean;
   /**
    * Raft's `matchIndex`: the highest log index known to be replicated on each other member. Empty except on the leader.
    */

@@ -5,6 +5,7 @@ import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import type { RaftReplica } from '../../../src/replica/raft/raft-replica.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../src/stores/raft/lease-timer.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** A leader with leases of five seconds, whose clock and timer the test moves. */
 function startLeader(count = 1) {
@@ -72,7 +73,7 @@ it('a short lease ends before a longer one that was granted earlier', () => {
 });
 
 it('an election reads the same number of items with any number of leases', () => {
-  const [few, many] = [1, 300].map((count) => {
+  const [few, many] = [1, SOAK ? 150_000 : 300].map((count) => {
     const { state, elect, pass } = startLeader(count);
     const reads = vi.spyOn(state.items, 'get');
     elect();

@@ -21,7 +21,7 @@ const KEY_COPIES = 4;
 export class DeletedBytes {
   readonly #items: StateItems;
   #total = 0;
-  /** The total as of the latest checkpoint that has begun, and as of the latest durable one. */
+  /** The total as of the latest checkpoint that has begun. */
   #flushed = 0;
   #saved = 0;
 
@@ -29,9 +29,9 @@ export class DeletedBytes {
     this.#items = items;
   }
 
-  /** What all deletions in the life of the cluster have needed. */
-  get total(): number {
-    return this.#total;
+  /** The total as of this node's latest durable checkpoint. */
+  get saved(): number {
+    return this.#saved;
   }
 
   /** What the deletions since this node's latest durable checkpoint need. */
@@ -58,7 +58,7 @@ export class DeletedBytes {
       `nothing was deleted: the fullest disk has room to record the deletion of ${counted(fitting, 'key')} now, and ` +
       `the request deletes ${counted(deletions, 'key')}. Delete in parts, such as longer prefixes; each part makes ` +
       'room for the next within seconds';
-    return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'diskFull' };
+    return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
   }
 
   /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
