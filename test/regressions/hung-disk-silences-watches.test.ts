@@ -45,7 +45,9 @@ it('a node that applies nothing ends its streams on both ports, until its disk a
     return stream.responses;
   };
   const responses = await watch();
-  const events = await sendPlainly(`${cluster.url('n1')}/kv/primary`, { headers: { accept: 'text/event-stream' } });
+  const events = await sendPlainly(`${cluster.url('n1')}/kv/primary`, {
+    headers: { accept: 'text/event-stream' },
+  });
   expect(events.statusCode).toBe(200);
 
   const heal = hang(disk);

@@ -2,9 +2,13 @@
  * A node applied a deletion or a revocation in one turn, and sent no heartbeat meanwhile. The entry is short, so no
  * checkpoint followed, and each start applied it again.
  */
+
 import { expect, it, onTestFinished } from 'vitest';
 import { yieldToEventLoop } from '../../src/host/clock.ts';
+import { backupPages } from '../../src/replica/raft/backup.ts';
 import { DeletedBytes } from '../../src/replica/raft/keys/deleted-bytes.ts';
+import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { formatBackup } from '../../src/server/routes/backup-file.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
@@ -72,3 +76,12 @@ it.each(['deletion', ...soakOnly('revocation')])(
     expect([(await read()).results[0].count, turns]).toEqual([0, []]);
   },
 );
+
+it('a backup can pause while it passes deleted keys, and has no lines for them', async () => {
+  const items = new StateItems();
+  for (let number = 0; number < 1000; number += 1) items.set(`kv/${number}`, undefined);
+  const header = { version: 1, cluster: 'test', index: 1, time: 0 };
+  const pieces: string[] = [];
+  for await (const piece of formatBackup(header, backupPages(items.freeze()))) pieces.push(piece);
+  expect(pieces.slice(1, -1)).toEqual(['', '']);
+});

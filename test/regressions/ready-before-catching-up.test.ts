@@ -98,6 +98,7 @@ it('a follower still says how far it is after its election timeout has expired o
     version: '1',
     appliedIndex: 70,
     hasLog: true,
+    isStalled: false,
     isRecovering: false,
     disk: null,
     followers: [follower],

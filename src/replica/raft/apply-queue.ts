@@ -1,9 +1,6 @@
 import type { Timers } from '../../runtime/ports.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { advance, SLICE_COST, type Sliced } from '../../util/sliced.ts';
 import { unlessDamaged } from './state-items.ts';
-
-/** The cost of the work in one turn. It takes 10 to 40 ms, which is well below the interval of heartbeats. */
-const SLICE_COST = 1000;
 
 type ApplyQueueHost = {
   readonly timers: Timers;
@@ -71,16 +68,10 @@ export class ApplyQueue {
   }
 
   #advance(task: Sliced): void {
-    const before = this.#budget;
-    while (this.#budget > 0) {
-      const step = task.next();
-      if (step.done) {
-        this.#tasks.shift();
-        break;
-      }
-      this.#budget -= step.value;
-    }
-    this.#host.onProgress(before - this.#budget);
+    const { done, cost } = advance(task, this.#budget);
+    if (done) this.#tasks.shift();
+    this.#budget -= cost;
+    this.#host.onProgress(cost);
   }
 
   #pause(): void {

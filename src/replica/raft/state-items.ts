@@ -1,6 +1,5 @@
 import { LRUCache } from 'lru-cache';
 import type { Json } from '../../../machines/json.ts';
-import type { StateItem } from '../../../machines/raft/types.ts';
 import {
   type DiskFailure,
   readChangedValue,
@@ -313,11 +312,6 @@ export function* walk<T = Json>(items: ItemReader, prefix: string, from = prefix
     }
     yield* batch as ScannedItem<T>[];
   }
-}
-
-/** Like `walk`, without the removed items. */
-export function scanInSlices(items: ItemReader, prefix: string): Iterable<StateItem> {
-  return existing(walk(items, prefix));
 }
 
 /**

@@ -6,6 +6,7 @@ import { type Step, transactionOf } from '../../../machines/keys/transactions.ts
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
+import { readInSlices } from '../routes/raft-requests.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { idOf, type Member } from './member.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
@@ -162,7 +163,9 @@ async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTim
   if (found === null) return { header: member.header(), ID, TTL: -1n };
   await member.awaitReadable(true);
   const { remainingMs, ttlMs } = found.outcome;
-  const keys = withKeys ? member.node.keys.leases.listKeys(String(ID)).map(formatKey) : [];
+  const keys = withKeys
+    ? (await readInSlices(member.node, member.node.keys.leases.listKeys(String(ID)))).map(formatKey)
+    : [];
   return { header: member.header(), ID, TTL: toSeconds(remainingMs), grantedTTL: toSeconds(ttlMs), keys };
 }
 
@@ -184,7 +187,9 @@ async function listLeases(member: Member) {
   await member.awaitReadable(false);
   return {
     header: member.header(),
-    leases: member.node.keys.leases.list().map((id) => ({ ID: BigInt(id) })),
+    leases: (await readInSlices(member.node, member.node.keys.leases.list())).map((id) => ({
+      ID: BigInt(id),
+    })),
   };
 }
 

@@ -9,7 +9,7 @@ import type { ServedNode } from '../../stores/raft/served-node.ts';
 import { parseJsonBody, parseLeaseId, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
-import { awaitReadable, commit } from './raft-requests.ts';
+import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
 /** Adds the `/leases` routes of the Raft store. */
 export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
@@ -24,7 +24,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   /** Lists the keys of a lease, if the hook allows this action for each. */
   const listKeys = async (request: FastifyRequest, id: string, action: 'kv.read' | 'kv.write') => {
     await awaitReadable(node, null);
-    const keys = node.keys.leases.listKeys(id).map(bytesToText);
+    const keys = (await readInSlices(node, node.keys.leases.listKeys(id))).map(bytesToText);
     const ask = routes.bindHook(request);
     if (ask !== null) for (const key of keys) await ask({ action, key });
     return keys;

@@ -20,8 +20,9 @@ export class LeaseTimer {
   readonly #replica: RaftReplica;
   readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
   readonly #propose: Propose;
-  /** The leases whose expiry is proposed, each with the tick from which it may be proposed again. */
-  readonly #expiring = new Map<string, number>();
+  #openExpiries = 0;
+  /** The leases whose expiry has failed, each with the tick at which to propose it again. */
+  readonly #failed = new Map<string, number>();
   /** The time of the lease clock at which this leader has started to count. */
   #startMs = 0;
   #isLoggingTime = false;
@@ -43,7 +44,7 @@ export class LeaseTimer {
       if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
         return leases.clock.stop();
       if (leases.clock.term !== term) {
-        leases.clock.start(term, this.#ports.nowMs);
+        leases.lead(term, this.#ports.nowMs);
         this.#startMs = leases.clock.appliedMs;
       }
       if (this.#isTicking || leases.count === 0) return;
@@ -62,15 +63,21 @@ export class LeaseTimer {
   }
 
   #expireDue(): void {
-    const expiring = this.#expiring;
-    for (const [id, retryTick] of expiring) if (retryTick <= this.#ticks) expiring.delete(id);
-    for (const id of this.#replica.state.keys.leases.findDue(MAX_OPEN_EXPIRIES)) {
-      if (expiring.has(id)) continue;
-      expiring.set(id, Number.POSITIVE_INFINITY);
-      this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) =>
-        expiring.set(id, outcome.type === 'error' ? this.#ticks + RETRY_TICKS : 0),
-      );
+    for (const [id, retryTick] of this.#failed) {
+      if (retryTick > this.#ticks) break;
+      this.#failed.delete(id);
+      this.#expire(id);
     }
+    const room = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
+    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id);
+  }
+
+  #expire(id: string): void {
+    this.#openExpiries += 1;
+    this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) => {
+      this.#openExpiries -= 1;
+      if (outcome.type === 'error') this.#failed.set(id, this.#ticks + RETRY_TICKS);
+    });
   }
 
   /** The intervals start short and then double, so that the clock also advances if leaders keep changing. */

@@ -13,6 +13,7 @@ import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
 
 const ALL = rangeOfPrefix('');
 const LIMIT_BYTES = 8000;
@@ -107,9 +108,9 @@ it('the history has each recent state and change, within its limit, and the same
     expect([...items.scan('content/')]).toHaveLength(
       last.filter(({ value }) => typeof value === 'string').length,
     );
-    const attached = keys.leases
-      .list()
-      .flatMap((lease) => keys.leases.listKeys(lease).map((key) => `${key} ${lease}`));
+    const attached = runToEnd(keys.leases.list()).flatMap((lease) =>
+      runToEnd(keys.leases.listKeys(lease)).map((key) => `${key} ${lease}`),
+    );
     expect(attached.sort()).toEqual(
       last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),
     );

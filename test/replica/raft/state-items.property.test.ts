@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { StateItems, scanInSlices } from '../../../src/replica/raft/state-items.ts';
+import { StateItems, walk } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
@@ -108,7 +108,10 @@ it.each(Array.from({ length: SOAK ? 4 * MORE : 1 }, (_, seed) => seed))(
       assert.deepEqual([...items.scan(prefix, after)], sorted(model, prefix, after));
       if (frozen === null) frozen = { items: items.freeze(), model: new Map(model) };
       else if (prng.chance(0.3)) {
-        assert.deepEqual([...scanInSlices(frozen.items, '')], sorted(frozen.model, '', null));
+        assert.deepEqual(
+          [...walk(frozen.items, '')].filter(([, value]) => value !== undefined),
+          sorted(frozen.model, '', null),
+        );
         expect(frozen.items.get(one)).toBe(frozen.model.get(one));
         frozen.items.close();
         frozen = null;

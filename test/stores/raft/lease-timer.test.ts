@@ -14,6 +14,7 @@ function startLeader(count = 1) {
   const context = { leader: 'n1', term: 1, settings: { id: 'n1' } };
   const uncommitted: (() => void)[] = [];
   const timers: (() => void)[] = [];
+  const limits = { deletionLimit: Number.MAX_SAFE_INTEGER };
   let nowMs = 0;
   const apply = (op: Entry['op']) => {
     const number = state.appliedIndex + 1;
@@ -27,7 +28,7 @@ function startLeader(count = 1) {
     { state, raft: { snapshot: { context } } } as RaftReplica,
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
     (op, done) => {
-      const stamped = stamp(op);
+      const stamped = { ...stamp(op), ...limits };
       uncommitted.push(() => apply(stamped).map(done));
     },
   );
@@ -46,7 +47,7 @@ function startLeader(count = 1) {
   };
   const grant = (id: string, ttlMs: number) => apply(stamp({ type: 'lease', action: 'grant', id, ttlMs }));
   for (let id = 1; id <= count; id += 1) grant(String(id), 5000);
-  return { state, timers, apply, grant, elect, pass };
+  return { state, timers, limits, apply, grant, elect, pass };
 }
 
 it.each([
@@ -86,6 +87,16 @@ it('an election reads the same number of items with any number of leases', () =>
 it('leases that run out together end in batches', () => {
   const { pass } = startLeader(MAX_OPEN_EXPIRIES + 7);
   expect([pass(5100), pass(100)]).toEqual([7, 0]);
+});
+
+it('an expiry for which a disk has no room delays no other, and is proposed again', () => {
+  const { apply, grant, limits, pass } = startLeader();
+  apply({ type: 'write', key: 'a', value: 1, lease: '1' });
+  grant('2', 6000);
+  limits.deletionLimit = 0;
+  expect(pass(6100)).toBe(1);
+  limits.deletionLimit = Number.MAX_SAFE_INTEGER;
+  expect(pass(2000)).toBe(0);
 });
 
 it('a recovery, which may have lost renewals, starts each TTL again', () => {

@@ -22,7 +22,7 @@ it.each(seedsFrom(0, MORE).map((group) => group * GROUP + 1))(
     const results = [];
     for (const seed of seedsFrom(first, GROUP)) results.push({ seed, ...(await new KeyRun(seed).check()) });
     expect(results.filter(({ problems }) => problems.length > 0)).toEqual([]);
-    for (const figure of ['transactions', 'events', 'locks', 'expiries'] as const)
+    for (const figure of ['transactions', 'events', 'locks', 'expiries', 'interruptions'] as const)
       expect(
         results.some((result) => result[figure] > 0),
         figure,
@@ -111,6 +111,11 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
           transaction.compare.length > 0 ? { ...transaction, success: [] } : transaction,
         );
       }),
+  },
+  {
+    bug: 'the writes of an entry are visible between its slices',
+    problem: 'the result of the committed log',
+    plant: () => vi.spyOn(StateItems.prototype, 'isolate').mockImplementation((work) => work),
   },
   {
     bug: 'the lease clock runs too fast',

@@ -16,6 +16,7 @@ import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
+import type { Timers } from '../../../src/runtime/ports.ts';
 import { awaitReadable } from '../../../src/server/routes/raft-requests.ts';
 import type { ClusterNode } from '../../../src/stores/raft/node.ts';
 import type { EventType, HistoryEvent } from '../../../src/testing/histories/history.ts';
@@ -43,6 +44,8 @@ class GaveUp extends Error {}
 
 const LISTS = ['list/a', 'list/b', 'list/c'];
 const TIMEOUT_MS = 1000;
+/** The longest pause between two slices of an entry, and the share of pauses that get a fault of their own. */
+const PAUSES = { maxMs: 3, faultShare: 0.01 } as const;
 /** Nearly every read takes several slices. */
 const SLICE_COST = 2;
 const TYPES = new ActorTypes([]);
@@ -56,6 +59,7 @@ export class KeyRun extends LogRun {
   readonly #leases: HeldLease[] = [];
   readonly #errors: string[] = [];
   #lastElement = 0;
+  #interruptions = 0;
   #hasResumedClient = false;
 
   constructor(seed: number) {
@@ -65,7 +69,14 @@ export class KeyRun extends LogRun {
     super({ ...drawOptions(seed, 'lin-kv'), seconds: 4, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
       createCore: (id, ids, disk, ports, options, streams) =>
-        create(id, ids, disk, ports, { ...options, historyBytes, sliceCost: 1 + (seed % 4) }, streams),
+        create(
+          id,
+          ids,
+          disk,
+          { ...ports, timers: this.#watchPauses(id, ports.timers) },
+          { ...options, historyBytes, sliceCost: 1 + (seed % 4) },
+          streams,
+        ),
     });
   }
 
@@ -92,6 +103,7 @@ export class KeyRun extends LogRun {
     return {
       problems: problems.filter((problem) => problem !== null),
       transactions: committed,
+      interruptions: this.#interruptions,
       events: this.#watches.flatMap(({ batches }) => batches.flat()).length,
       locks: this.#leases.filter(({ lock }) => lock !== null).length,
       expiries: this.#leases.filter(({ expiredMs }) => expiredMs !== null).length,
@@ -120,6 +132,31 @@ export class KeyRun extends LogRun {
     if (step.event.type !== 'expire' || step.effects.length === 0) return;
     const lease = this.#leases.find(({ id }) => step.actor === `lease ${id}`) as HeldLease;
     lease.expiredMs ??= this.schedule.nowMs;
+  }
+
+  /** Lets time pass between the slices of a node's entries, and compares its keys with the reference in each pause. */
+  #watchPauses(id: string, timers: Timers): Timers {
+    const set: Timers['set'] = (name, delayMs, fire) => {
+      if (name !== 'apply') return timers.set(name, delayMs, fire);
+      const host = this.cluster.hosts.find((one) => one.name === id) as SimulatedHost;
+      if (this.#isActive && this.#random.chance(PAUSES.faultShare))
+        this.schedule.after(0, () => this.#interrupt(host));
+      timers.set(name, this.#isActive ? this.#random.between(1, PAUSES.maxMs) : 0, () => {
+        unlessDamaged(() => this.onCheckpoint(host));
+        fire();
+      });
+    };
+    return { ...timers, set };
+  }
+
+  /** Crashes a node in the middle of its work, or makes it hand over. */
+  #interrupt(host: SimulatedHost): void {
+    if (!host.isRunning || !host.isDiskSound) return;
+    this.#interruptions += 1;
+    if (host.leads && this.#random.chance(0.5)) return host.transferLeadership(this.#pickHost().name);
+    this.onCrash(host);
+    host.crash();
+    host.start();
   }
 
   /** Appends to some lists and reads the others, on condition that the former have not changed since it read them. */

@@ -45,6 +45,9 @@ import {
 } from './transaction.ts';
 import { KeyWatches } from './watches.ts';
 
+/** Writing a key costs as much as reading so many. */
+const WRITE_COST = 2;
+
 type Read = ReadOperation | ReadLeaseOperation;
 type Change = Exclude<KeyOperation, Read> & Stamps;
 
@@ -160,7 +163,7 @@ export class KeyStore {
 
   /** Follows a snapshot that has replaced the items. It contains the history, so watches go on. */
   reload(): void {
-    this.leases.reload();
+    this.leases.clock.stop();
     this.deleted.reload();
     this.#history = new KeyHistory(this.#items, this.#historyBytes);
     this.#spans = new KeySpans(this.#items, this.#spanKeys);
@@ -174,7 +177,7 @@ export class KeyStore {
 
   /** Follows a restore or a recovery, which changes keys without a record. No read or watch can reach across it. */
   restartHistory(revision: number): void {
-    this.leases.reload();
+    this.leases.clock.stop();
     this.#history.clear(revision, revision - 1);
     this.watches.resynchronize();
   }
@@ -205,11 +208,7 @@ export class KeyStore {
     const decision = this.leases.apply(op);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
-      const deletions: [Bytes, null][] = [];
-      for (const key of this.leases.scanKeys(id)) {
-        deletions.push([key, null]);
-        yield 1;
-      }
+      const deletions = (yield* this.leases.listKeys(id)).map((key) => [key, null] as const);
       const refusal = yield* this.#writeAtomically(deletions, op);
       if (refusal !== null) return refusal;
       this.leases.remove(id);
@@ -244,7 +243,7 @@ export class KeyStore {
     for (const [key, state, stored] of writes) {
       this.#write(key, state, stored);
       invariant(this.#isAsPlanned(key, state), 'a register stores what the transaction planned', () => key);
-      yield costOf(key.length);
+      yield WRITE_COST * costOf(key.length);
     }
   }
 

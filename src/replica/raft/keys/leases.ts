@@ -4,8 +4,8 @@ import type { Bytes } from '../../../../machines/keys/values.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
 import { type ActorStep, emit } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { Sliced } from '../../../util/sliced.ts';
-import { type StateItems, scanInSlices } from '../state-items.ts';
+import { costOf, type Sliced } from '../../../util/sliced.ts';
+import { type StateItems, walk } from '../state-items.ts';
 import { LeaseClock, readLeaseTime } from './lease-clock.ts';
 
 /** `lease/ID` is a lease, and `leased/ID/KEY` exists for each of its keys. */
@@ -20,6 +20,8 @@ export type LeaseItem = readonly [dueMs: number, ttlMs: number];
 type CountItem = readonly [0, count: number];
 
 const TIME_DIGITS = 16;
+/** Each renewal leaves a removed item in the index until the next checkpoint. One search passes only so many. */
+const MAX_SCANNED = 5000;
 
 const stepper = createStepper(leaseMachine);
 const absent = stepper.start(undefined).snapshot;
@@ -42,8 +44,8 @@ export class Leases {
   readonly clock: LeaseClock;
   readonly #items: StateItems;
   readonly #steps: Subject<ActorStep> | undefined;
-  /** All leases follow this position in the index of due times. It saves scans over the places of removed ones. */
-  #firstDue = '';
+  /** The name in the index of due times from which `takeDue` continues. */
+  #nextDue = DUE;
 
   constructor(items: StateItems, steps?: Subject<ActorStep>) {
     this.clock = new LeaseClock(items);
@@ -59,17 +61,14 @@ export class Leases {
     return this.#items.get(LEASES + id) !== undefined;
   }
 
-  list(): string[] {
-    return [...this.#scanNames(LEASES)];
+  /** Lists the ids of all leases, as they are when the work begins. */
+  list(): Sliced<string[]> {
+    return this.#listNames(LEASES);
   }
 
-  listKeys(id: string): Bytes[] {
-    return [...this.scanKeys(id)];
-  }
-
-  /** Yields the keys of a lease in order. The caller may pause between them. */
-  scanKeys(id: string): Iterable<Bytes> {
-    return this.#scanNames(`${LEASED}${id}/`);
+  /** Lists the keys of a lease in order, as they are when the work begins. */
+  listKeys(id: string): Sliced<Bytes[]> {
+    return this.#listNames(`${LEASED}${id}/`);
   }
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
@@ -78,17 +77,22 @@ export class Leases {
     return { ttlMs, remainingMs: Math.max(0, dueMs - this.clock.read()) };
   }
 
-  /** Returns the ids of at most `limit` leases whose time has run out, the earliest first. */
-  findDue(limit: number): string[] {
-    const now = formatTime(this.clock.read());
+  /** Starts the clock of a new leader, which takes all due leases again. */
+  lead(term: number, monotonicMs: () => number): void {
+    this.clock.start(term, monotonicMs);
+    this.#nextDue = DUE;
+  }
+
+  /** Returns the ids of at most `limit` further leases whose time has run out, the earliest first. */
+  takeDue(limit: number): string[] {
+    const end = nameOfDue(this.clock.read(), '');
     const ids: string[] = [];
-    if (this.#firstDue >= now) return ids;
-    for (const [name] of this.#items.scan(DUE, this.#firstDue)) {
-      const position = name.slice(DUE.length);
-      // A scan begins after its position, so this one is just before the lease.
-      if (ids.length === 0) this.#firstDue = position.slice(0, -1);
-      if (position >= now || ids.length === limit) break;
-      ids.push(position.slice(TIME_DIGITS + 1));
+    let scanned = 0;
+    for (const [name, item] of this.#items.scanWithRemovals(DUE, this.#nextDue)) {
+      if (name >= end || ids.length >= limit || scanned === MAX_SCANNED) break;
+      scanned += 1;
+      this.#nextDue = `${name}\0`;
+      if (item !== undefined) ids.push(name.slice(end.length));
     }
     return ids;
   }
@@ -111,7 +115,7 @@ export class Leases {
 
   /** Gives each lease a whole TTL, because a recovery may have lost its latest renewal. */
   *renewAll(): Sliced {
-    for (const id of this.#scanNames(LEASES)) {
+    for (const id of yield* this.list()) {
       this.#send(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
       yield 1;
     }
@@ -119,12 +123,6 @@ export class Leases {
 
   remove(id: string): void {
     storeLease(this.#items, id, undefined);
-  }
-
-  /** Follows a snapshot or a restore, which has replaced the leases. */
-  reload(): void {
-    this.clock.stop();
-    this.#firstDue = '';
   }
 
   #send(id: string, event: LeaseEvent): LeaseEffect | undefined {
@@ -143,14 +141,24 @@ export class Leases {
     const [effect] = effects;
     if (effect?.type === 'store') {
       storeLease(this.#items, id, [effect.dueMs, effect.ttlMs]);
-      const position = formatTime(effect.dueMs);
-      if (position < this.#firstDue) this.#firstDue = position;
+      const name = nameOfDue(effect.dueMs, id);
+      if (name < this.#nextDue) this.#nextDue = name;
     }
     return effect;
   }
 
-  *#scanNames(prefix: string): Iterable<string> {
-    for (const [name] of scanInSlices(this.#items, prefix)) yield name.slice(prefix.length);
+  *#listNames(prefix: string): Sliced<string[]> {
+    const items = this.#items.freeze();
+    try {
+      const names: string[] = [];
+      for (const [name, item] of walk(items, prefix)) {
+        if (item !== undefined) names.push(name.slice(prefix.length));
+        yield costOf(name.length);
+      }
+      return names;
+    } finally {
+      items.close();
+    }
   }
 }
 
@@ -158,8 +166,8 @@ export class Leases {
 function storeLease(items: StateItems, id: string, item: LeaseItem | undefined): void {
   const before = items.get<LeaseItem>(LEASES + id);
   items.set(LEASES + id, item);
-  if (before !== undefined) items.set(`${DUE}${formatTime(before[0])}/${id}`, undefined);
-  if (item !== undefined) items.add(`${DUE}${formatTime(item[0])}/${id}`, [0, null]);
+  if (before !== undefined) items.set(nameOfDue(before[0], id), undefined);
+  if (item !== undefined) items.add(nameOfDue(item[0], id), [0, null]);
   const added = Number(item !== undefined) - Number(before !== undefined);
   if (added !== 0) items.set(COUNT, [0, countLeases(items) + added] satisfies CountItem);
 }
@@ -168,6 +176,6 @@ function countLeases(items: StateItems): number {
   return items.get<CountItem>(COUNT)?.[1] ?? 0;
 }
 
-function formatTime(ms: number): string {
-  return String(ms).padStart(TIME_DIGITS, '0');
+function nameOfDue(dueMs: number, id: string): string {
+  return `${DUE}${String(dueMs).padStart(TIME_DIGITS, '0')}/${id}`;
 }
