@@ -202,8 +202,11 @@ class SharedStream {
       }
       const answer = { status: line.status, header: () => null, body: line.error, text: '' };
       const { reason, isTransient } = refusal(request, answer);
-      if (!isTransient) return fail(watcher, line.status, reason);
+      // The credentials of an open stream may have expired. Only the refusal of a new request is final.
+      const mayHaveExpired = isConnected && (line.status === 401 || line.status === 403);
+      if (!isTransient && !mayHaveExpired) return fail(watcher, line.status, reason);
       failed.add(watcher);
+      if (mayHaveExpired && nowMs() - startedAtMs > RETRY_MS) return this.#renewSoon();
       this.#cancelRetry ??= after(RETRY_MS, () => this.#renewSoon());
       watcher.onConnection?.(false);
     };

@@ -8,6 +8,7 @@ import {
   mergeMap,
   type Observable,
   repeat,
+  takeWhile,
   timeout,
 } from 'rxjs';
 import { abortable } from './abort.ts';
@@ -101,7 +102,10 @@ export function failureOf(request: Request, error: unknown): Failure {
   return error instanceof Refused ? error.failure : unanswered(request, error);
 }
 
-/** The fields of the events of one connection. It never completes: its end is an error, too. */
+/**
+ * The fields of the events of one connection. It completes only if the node asks for a new request, with current
+ * credentials. Any other end is an error.
+ */
 export function eventsFrom(
   connection: Connection,
   node: ClusterNode,
@@ -137,6 +141,7 @@ export function eventsFrom(
         return blocks;
       }),
       map(fieldsOf),
+      takeWhile(({ reconnect }) => reconnect === undefined),
     ),
   );
 }

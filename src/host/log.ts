@@ -44,7 +44,17 @@ export function createLogger(
   return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') };
 }
 
+/**
+ * A message can quote ids and errors that clients have chosen, which must not start a line or control the terminal.
+ * Only tabs and the line breaks before the frames of a stack trace stay.
+ */
+const UNPRINTABLE = /(?!\t|\n {4}at )[\p{Cc}\p{Zl}\p{Zp}]/gu;
+
+function escapeCharacter(character: string): string {
+  return character === '\n' ? '\\n' : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+}
+
 function asText(line: string): string {
   const { level, text } = JSON.parse(line);
-  return `actorum ${level}: ${text}\n`;
+  return `actorum ${level}: ${text.replace(UNPRINTABLE, escapeCharacter)}\n`;
 }

@@ -30,6 +30,10 @@ export function parseClientTokens(file: string): readonly ClientToken[] {
   return tokens;
 }
 
+export function includesRights(granted: Rights | null, needed: Rights): boolean {
+  return granted !== null && RIGHTS.indexOf(granted) >= RIGHTS.indexOf(needed);
+}
+
 function isRights(word: string | undefined): word is Rights {
   return RIGHTS.some((rights) => rights === word);
 }

@@ -15,26 +15,25 @@ import type { Logger } from '../host/log.ts';
 import { RICH_JSON } from '../protocol/rich-json.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { constant, type Live } from '../util/live.ts';
+import { AuditLog } from './audit-log.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from './credential-files.ts';
 import {
   type AccessOptions,
   checkOwnCertificate,
-  checkToken,
   createOriginCheck,
   createRateLimit,
-  findToken,
 } from './http/access.ts';
-import { bindHook, type Hook } from './http/authorization.ts';
+import type { Hook } from './http/authorization.ts';
 import { callExecutor } from './http/executor-calls.ts';
 import { wantsEvents } from './http/headers.ts';
 import { LIMITS, type Limits } from './http/limits.ts';
 import { OpenResponses } from './http/open-responses.ts';
 import { RequestLog } from './http/request-log.ts';
 import { addResource, type Backend, type OpenBackend, type RouteContext } from './http/route-context.ts';
-import { readView } from './routes/actor-calls.ts';
+import { createChecks } from './request-checks.ts';
 import { addBatchRoute } from './routes/batch-route.ts';
 import { addConsoleRoutes } from './routes/console-routes.ts';
-import { addCredentialMetrics, createMetrics } from './routes/metrics.ts';
+import { addCredentialMetrics, addDenialMetrics, createMetrics } from './routes/metrics.ts';
 
 /** A node's HTTP server, which serves both the client API and the admin API. */
 
@@ -52,6 +51,7 @@ export type HttpOptions = {
   readonly origins?: readonly string[];
   /** The application's `authorize` hook. */
   readonly hook?: Hook | null;
+  readonly auditLog?: AuditLog;
   readonly limits?: Partial<Limits>;
 };
 
@@ -73,40 +73,33 @@ export type HttpServer = {
  */
 export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const { host, port, log, credentials = constant(NO_CREDENTIALS), hosts = [], origins = [] } = options;
+  const { hook = null, auditLog = new AuditLog(log) } = options;
   const limits = { ...LIMITS, ...options.limits };
   const timers: Timers & { clearAll(): void } = new NamedTimers();
   const backend = options.backend({ ...limits, timers });
   const metrics = createMetrics((registry) => {
     backend.addMetrics(registry);
     addCredentialMetrics(registry, credentials);
+    addDenialMetrics(registry, auditLog);
   });
-  const { hook = null } = options;
   const hasHook = () => hook !== null;
   const access: AccessOptions = { credentials, hosts, origins, hasHook, host };
   const checkOrigin = createOriginCheck(access);
-  const isWithinRate = createRateLimit(limits.requestsPerSecond);
   const requestLog = new RequestLog(log);
   const closing = new AbortController();
 
   const app = createApp(limits, credentials);
   app.server.maxConnections = limits.connections;
-  const openResponses = new OpenResponses(app.server, limits.unreadBytes);
-  const admit = (request: FastifyRequest) => {
-    if (openResponses.count - openResponses.streams > limits.openRequests)
-      throw unavailable('too many concurrent requests', 429);
-    if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
-      throw unavailable(
-        `${request.ip} exceeded the limit of ${limits.requestsPerSecond} requests per second`,
-        429,
-      );
-  };
-  const toHttpError = createErrorConverter(requestLog);
+  const openResponses = new OpenResponses(app.server, limits);
+  const admit = createLoadCheck(limits, openResponses);
+  const toHttpError = createErrorConverter(requestLog, auditLog);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     if (checkOrigin(request, reply)) return;
     // Node.js still dispatches buffered requests after their connection has closed.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-    admit(request);
+    // A supervisor would restart a node that is only busy.
+    if (request.url !== '/health') admit(request);
     if (request.url.startsWith('/ready')) checkOwnCertificate(access);
     if (request.headers.accept === RICH_JSON && backend.forwards?.())
       reply.header('actorum-forwarded', 'true');
@@ -139,7 +132,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     closing: closing.signal,
     clientRoutes: new Map(),
     toHttpError,
-    ...createChecks(access, hook, backend.actors),
+    ...createChecks({ access, hook, actors: backend.actors, auditLog, streamMs: limits.streamMs }),
   };
   const all = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
@@ -175,6 +168,20 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   };
 }
 
+/** Returns a function that throws an `HttpError` 429 if a request exceeds the limit of open requests or the rate. */
+function createLoadCheck(limits: Limits, openResponses: OpenResponses) {
+  const isWithinRate = createRateLimit(limits.requestsPerSecond);
+  return (request: FastifyRequest) => {
+    if (openResponses.count - openResponses.streams > limits.openRequests)
+      throw unavailable('too many concurrent requests', 429);
+    if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
+      throw unavailable(
+        `${request.ip} exceeded the limit of ${limits.requestsPerSecond} requests per second`,
+        429,
+      );
+  };
+}
+
 async function listen(app: FastifyInstance, host: string, port: number | null): Promise<string> {
   if (port !== null) return app.listen({ host, port });
   await app.ready();
@@ -191,27 +198,6 @@ async function drain(app: FastifyInstance, openResponses: OpenResponses, limits:
   await pollUntil(() => openResponses.count === 0, limits.requestMs);
   app.server.closeAllConnections();
   await closed;
-}
-
-function createChecks(
-  access: AccessOptions,
-  hook: Hook | null,
-  actors: ActorService,
-): Pick<RouteContext, 'authorize' | 'authorizeClient' | 'bindHook'> {
-  return {
-    authorize: (request, rights) => checkToken(access, request, rights),
-    authorizeClient: (request, rights) => checkToken(access, request, rights, access.hasHook()),
-    bindHook(request) {
-      if (hook === null) return null;
-      const token = findToken(access, request.raw)?.rights ?? null;
-      if (token === 'admin') return null;
-      if (token === 'metrics') {
-        checkToken(access, request, request.routeOptions?.url === '/metrics' ? 'metrics' : 'read');
-        return null;
-      }
-      return bindHook(hook, token, { request: request.raw, read: (type, id) => readView(actors, type, id) });
-    },
-  };
 }
 
 /** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the list of all routes. */
@@ -234,8 +220,8 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void): Htt
   return all;
 }
 
-/** Returns a function that converts any error to an `HttpError`, and logs those with a 5xx status. */
-function createErrorConverter(requestLog: RequestLog) {
+/** Returns a function that converts any error to an `HttpError`, logs those with a 5xx status, and counts denials. */
+function createErrorConverter(requestLog: RequestLog, { denials }: AuditLog) {
   return (error: unknown, request: FastifyRequest, reply: FastifyReply): HttpError => {
     const failure =
       error instanceof HttpError
@@ -245,6 +231,8 @@ function createErrorConverter(requestLog: RequestLog) {
     // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
     const isProbe = request.url === '/ready' || request.url === '/health';
     if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
+    if (failure.status === 401) denials.unauthenticated += 1;
+    if (failure.status === 403) denials.forbidden += 1;
     return failure;
   };
 }

@@ -117,7 +117,8 @@ function addNodeRoutes(routes: RouteContext, node: ConflictNode): void {
       );
     const text = node.changeMembers(change.output.add, change.output.remove);
     if (text !== null) throw operationFailed({ code: ERROR.abort, text });
-    return whenDurable(node, '', members());
+    const entry = { action: 'members', change: JSON.stringify(change.output) };
+    return routes.audit(request, entry, whenDurable(node, '', members()));
   };
   const everybody = { GET: null } as const;
   addResource(routes, '/health', { GET: health }, everybody);

@@ -189,7 +189,7 @@ export async function callAsApplication<T>(
   run: (caller: Caller) => Promise<T>,
 ): Promise<T> {
   try {
-    return await run({ actors, ask: null, openCursors: null, isRich: true, headers: null });
+    return await run({ actors, ask: null, openCursors: null, isRich: true, headers: null, audit: null });
   } catch (error) {
     throw error instanceof HttpError ? new ActorCallFailed(error) : error;
   }

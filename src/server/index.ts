@@ -48,6 +48,7 @@ export type {
   AnyAccessRequest,
   Authorize,
   AuthorizedSnapshot,
+  Identified,
   Limited,
   Verdict,
 } from './http/authorization.ts';

@@ -7,7 +7,7 @@ import type { ClusterFormat } from '../protocol/format.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
-import { type HttpServer, openHttp } from './app.ts';
+import { type HttpOptions, type HttpServer, openHttp } from './app.ts';
 import { createHook, type Hook } from './http/authorization.ts';
 import type { OpenBackend } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
@@ -41,6 +41,9 @@ export type Serving = Omit<HttpServer, 'close'> & {
   close(): Promise<void>;
 };
 
+/** What the HTTP port and the etcd port of one node have in common. */
+export type SharedByPorts = Pick<HttpOptions, 'auditLog'>;
+
 /**
  * Starts the node's HTTP server.
  * @throws UsageError if the server cannot listen on the configured address
@@ -50,17 +53,20 @@ export function openInterface(
   backend: OpenBackend,
   code: UserCode,
   log: Logger,
+  shared: SharedByPorts = {},
 ): Promise<HttpServer> {
   const { http, credentials, rateLimit, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };
   const { authorize, ...access } = options.access;
   const hook = authorize === undefined ? code.hook : createHook(authorize, code.types.codec);
-  return openHttp({ backend, ...http, log, credentials, ...access, hook, limits }).catch((error: Error) => {
-    throw new UsageError(
-      `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
-      'choose another address',
-    );
-  });
+  return openHttp({ backend, ...http, log, credentials, ...access, hook, limits, ...shared }).catch(
+    (error: Error) => {
+      throw new UsageError(
+        `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
+        'choose another address',
+      );
+    },
+  );
 }
 
 /** The kinds of notices that are logged at the level `info`. All others are logged as warnings. */

@@ -22,12 +22,20 @@ import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
+import { AuditLog } from './audit-log.ts';
 import { conflictBackend } from './conflict-backend.ts';
 import { listAdminTokens, selectPeerCredentials } from './credential-files.ts';
 import type { EtcdServer } from './etcd/index.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
-import { logFormatRaises, logNotice, openInterface, type Serving, type UserCode } from './running-node.ts';
+import {
+  logFormatRaises,
+  logNotice,
+  openInterface,
+  type Serving,
+  type SharedByPorts,
+  type UserCode,
+} from './running-node.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';
@@ -209,11 +217,14 @@ async function openRaftPorts(
   code: UserCode,
   log: Logger,
 ) {
-  const etcd = await openEtcdPort(options, node, log);
-  const http = await openInterface(options, raftBackend(node, format), code, log).catch(async (error) => {
-    await etcd?.close();
-    throw error;
-  });
+  const shared = { auditLog: new AuditLog(log) };
+  const etcd = await openEtcdPort(options, node, log, shared);
+  const http = await openInterface(options, raftBackend(node, format), code, log, shared).catch(
+    async (error) => {
+      await etcd?.close();
+      throw error;
+    },
+  );
   return { ...http, close: () => Promise.all([http.close(), etcd?.close()]) };
 }
 
@@ -221,11 +232,13 @@ async function openEtcdPort(
   { etcd, credentials, rateLimit, formatOption }: ServeOptions,
   node: NetworkNode,
   log: Logger,
+  shared: SharedByPorts,
 ): Promise<EtcdServer | null> {
   if (etcd === null) return null;
   const { openEtcd } = await import('./etcd/index.ts');
   const server = await openEtcd(node, {
     ...etcd,
+    ...shared,
     credentials,
     log,
     limits: { requestsPerSecond: rateLimit },

@@ -33,6 +33,8 @@ import {
 export type DurableMeta = {
   /** With `explicit`, sending an event to an unknown id fails instead of creating the actor. Default: `implicit`. */
   readonly creation?: 'implicit' | 'explicit';
+  /** Whether clients may send `xstate.route`, which enters any state that has a `route`. Default: false. */
+  readonly allowRoutes?: boolean;
   /**
    * A function that migrates from the previous version, or an object that maps each earlier version to its migration.
    */
@@ -67,6 +69,7 @@ export type DurableMeta = {
 /** The server-only fields of `meta`. Clients omit them from the result of `getMeta()`. */
 export const CLUSTER_META: readonly string[] = [
   'creation',
+  'allowRoutes',
   'migrate',
   'history',
   'retention',
@@ -89,6 +92,8 @@ export type ActorType = {
   readonly chain: Chain;
   /** Whether actors must be created explicitly. If true, an event sent to an unknown id does not create an actor. */
   readonly isExplicit: boolean;
+  /** Whether clients may send `xstate.route`. */
+  readonly allowsRoutes: boolean;
   /** The number of steps to keep in each actor's history, or null to use the default. */
   readonly historySteps: number | null;
   /** How long to keep finished actors, or null to keep them forever. */
@@ -300,7 +305,12 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
   const machine = versions.at(-1) as AnyStateMachine;
-  const { creation = 'implicit', history, systemId } = (machine.config.meta ?? {}) as DurableMeta;
+  const {
+    creation = 'implicit',
+    history,
+    systemId,
+    allowRoutes,
+  } = (machine.config.meta ?? {}) as DurableMeta;
   if (creation !== 'implicit' && creation !== 'explicit') {
     const text = `meta.creation of ${name} is ${JSON.stringify(creation)}`;
     throw new UsageError(text, 'it takes "implicit" or "explicit"');
@@ -329,6 +339,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
     version: machine.version ?? '',
     chain: buildChain(versions),
     isExplicit: creation === 'explicit',
+    allowsRoutes: allowRoutes === true,
   };
 }
 
@@ -422,4 +433,10 @@ export function listEventTypes(machine: AnyStateMachine, value: Json): readonly 
   const nodes = (resolveNodes(machine, value) ?? []).toSorted((a, b) => a.order - b.order);
   const types = nodes.flatMap(({ ownEvents }) => ownEvents as string[]);
   return [...new Set(types)].filter((type) => !type.startsWith('xstate.'));
+}
+
+/** Returns why a client may not send an event, if it is an `xstate.route` for a type that has not opted in; else null. */
+export function findRouteProblem({ name, allowsRoutes }: ActorType, eventType: string): string | null {
+  if (eventType !== 'xstate.route' || allowsRoutes) return null;
+  return `clients may not send xstate.route to ${name}; to allow it, give the machine meta: { allowRoutes: true }`;
 }

@@ -2,7 +2,7 @@ import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { findJsonFault } from '../../protocol/values.ts';
 import type { Returned } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
-import { knowsEvent } from '../model/actor-types.ts';
+import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import type { Checked } from '../step/step.ts';
@@ -61,6 +61,8 @@ export class ExternalValidator {
     if (fault !== null) return invalid(fault);
     // Accept the event if the actor type is unknown. The step that delivers it reports that error.
     if (type === undefined) return { kind: 'valid', event: text };
+    const problem = findRouteProblem(type, event.type);
+    if (problem !== null) return invalid(problem);
     if (type.schemas !== null) return null;
     if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text };
     return invalid(`the machine ${type.machine.id} does not know ${event.type}`);

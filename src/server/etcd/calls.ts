@@ -7,8 +7,10 @@ import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { describeStall } from '../../stores/raft/health.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import type { AuditLog } from '../audit-log.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { Limits } from '../http/limits.ts';
+import { identifyClient, listRangeDeletions } from './audit.ts';
 import { etcdError, RpcError } from './errors.ts';
 import type { Member } from './member.ts';
 import type { StreamingMethod, UnaryMethod } from './methods.ts';
@@ -42,6 +44,7 @@ export class Calls {
   readonly #member: Member;
   readonly #limits: Limits;
   readonly #log: Logger;
+  readonly #auditLog: AuditLog;
   readonly #isWithinRate: (address: string) => boolean;
   readonly #streams = new Set<ResponseStream<Response>>();
   /** The bytes that each caller has yet to read. The one that has waited longest comes first. */
@@ -50,7 +53,8 @@ export class Calls {
   #open = 0;
   #isClosing = false;
 
-  constructor(member: Member, limits: Limits, log: Logger) {
+  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog) {
+    this.#auditLog = auditLog;
     this.requestBytes = limits.bodyBytes + ENVELOPE_BYTES;
     this.#member = member;
     this.#limits = limits;
@@ -73,7 +77,7 @@ export class Calls {
     this.#open += 1;
     try {
       this.#admit(caller, this.#open);
-      const bytes = encode(await method.serve(this.#member, decode()));
+      const bytes = encode(await this.#serveAudited(method, caller, decode()));
       if (bytes.length > UNCOUNTED_BYTES && !caller.isClosed()) {
         caller.onClose(() => this.#release(caller));
         this.#hold(caller, bytes.length);
@@ -84,6 +88,18 @@ export class Calls {
     } finally {
       this.#open -= 1;
     }
+  }
+
+  #serveAudited(method: UnaryMethod, caller: Caller, request: Message): Promise<Response> {
+    const served = method.serve(this.#member, request);
+    if (listRangeDeletions(request).length === 0) return served;
+    const client = identifyClient(caller.socket());
+    const record = (response?: Response) => {
+      for (const entry of listRangeDeletions(request, response))
+        this.#auditLog.record(entry, client, response === undefined ? 'unknown' : 'ok');
+    };
+    served.then(record, () => record());
+    return served;
   }
 
   /** Serves a streaming call until one side ends it. */

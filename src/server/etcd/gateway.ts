@@ -38,7 +38,7 @@ export function createGateway(calls: Calls, limits: Limits): Server {
     );
   });
   // It limits pipelining, and closes the responses that are queued on a lost connection.
-  new OpenResponses(server, limits.unreadBytes);
+  new OpenResponses(server, limits);
   // Node.js starts to check the timeouts with this event.
   server.emit('listening');
   return server;

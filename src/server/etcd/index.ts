@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
@@ -12,6 +13,7 @@ import {
   type Tls,
 } from '../../transport/sockets.ts';
 import { constant, derive, type Live } from '../../util/live.ts';
+import { AuditLog } from '../audit-log.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from '../credential-files.ts';
 import { LIMITS, type Limits } from '../http/limits.ts';
 import { Calls } from './calls.ts';
@@ -25,6 +27,7 @@ export type EtcdOptions = HostAndPort & {
   /** With TLS, each client must have a certificate that `etcdClientCa` has signed. */
   readonly credentials?: Live<NodeCredentials>;
   readonly log: Logger;
+  readonly auditLog?: AuditLog;
   readonly limits?: Partial<Limits>;
 };
 
@@ -40,22 +43,28 @@ const PREFACE = 'PRI';
 
 /** @throws Error if it cannot listen on the address */
 export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<EtcdServer> {
-  const { host, port, credentials = constant(NO_CREDENTIALS), log } = options;
+  const { host, port, credentials = constant(NO_CREDENTIALS), log, auditLog = new AuditLog(log) } = options;
   const tls = credentials.current.tls && derive(credentials, selectTls);
   const limits = { ...LIMITS, ...options.limits };
-  const calls = new Calls(new Member(node), limits, log);
+  const calls = new Calls(new Member(node), limits, log, auditLog);
   const sockets = new Map<string, Socket>();
   const gateway = createGateway(calls, limits);
   const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
   const listener = createListener(tls, limits, (socket, isHttp2) => {
+    // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.
+    if (sockets.has(peerOf(socket))) sockets.set(peerOf(socket), socket);
     if (isHttp2) grpc.injectConnection(socket);
     else gateway.emit('connection', socket);
   });
   listener.maxConnections = limits.connections;
   listener.on('connection', (socket) => {
-    const peer = `${socket.remoteAddress}:${socket.remotePort}`;
+    const peer = peerOf(socket);
     sockets.set(peer, socket);
     socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(peer));
+  });
+  listener.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
+    // A TCP probe closes its connection before the handshake.
+    if (error.code !== 'ECONNRESET' || socket.authorizationError) auditLog.denials.certificate += 1;
   });
   const close = async () => {
     listener.close();
@@ -73,6 +82,10 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   listener.on('error', (error) => log.warn(`the etcd port cannot accept a connection: ${error.message}`));
   const address = { host: findPublicHost(node, host), port: (listener.address() as AddressInfo).port };
   return { url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`, close };
+}
+
+function peerOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress}:${remotePort}`;
 }
 
 function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {

@@ -5,7 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
-import { type ClientToken, isToken, RIGHTS, type Rights } from '../../host/token.ts';
+import { type ClientToken, includesRights, isToken, type Rights } from '../../host/token.ts';
 import type { Live } from '../../util/live.ts';
 import type { NodeCredentials } from '../credential-files.ts';
 
@@ -77,7 +77,7 @@ export function checkToken(
       },
     );
   }
-  if (RIGHTS.indexOf(rights) >= RIGHTS.indexOf(needed)) return;
+  if (includesRights(rights, needed)) return;
   throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);
 }
 

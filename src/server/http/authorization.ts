@@ -89,9 +89,12 @@ export type AnyAccessRequest = {
   /** The actor type that the request targets, such as `order`. */
   readonly type?: string;
   readonly id?: string;
-  /** For `send`: the event, after schema validation and any transformation by the schema. */
+  /**
+   * For `send`: the event, as its schema returns it. If the schema rejects it, the hook gets it as it was sent, and only
+   * decides whether the client learns why.
+   */
   readonly event?: AnyEventObject;
-  /** For `create`: the actor's input, after schema validation and any transformation by the schema. */
+  /** For `create`: the actor's input. Its schema applies in the same way. */
   readonly input?: unknown;
   /** For `list` and `count`: the conditions on indexed fields, such as `{ customer: 'c-7' }`. */
   readonly where?: Where;
@@ -114,8 +117,14 @@ export type AnyAccessRequest = {
   snapshot(): Promise<AuthorizedSnapshot | undefined>;
 };
 
+/** A result of the `authorize` hook that allows the request, and says who has made it. */
+export type Identified = {
+  /** The audit log shows this name. A lease that is granted to a named user can be used only by that user. */
+  readonly user: string;
+};
+
 /** A result of the `authorize` hook that allows the request, but lets the client see only part of the actor. */
-export type Limited = {
+export type Limited = Partial<Identified> & {
   /** Receives a copy of the actor's context, and returns the part that the client may see. */
   readonly context: (context: AuthorizedSnapshot['context']) => unknown;
   /**
@@ -129,13 +138,14 @@ export type Limited = {
 };
 
 /**
- * The result of the `authorize` hook. `true` allows the request, and a `Limited` object allows it but hides part of the
- * actor. Any other value denies it. The snapshot in a write's response is authorized separately, as a `read`.
+ * The result of the `authorize` hook. `true` and `{ user }` allow the request, and a `Limited` object allows it but hides
+ * part of the actor. Any other value denies it. The snapshot in a write's response is authorized separately, as a `read`.
  */
 export type Verdict =
   | boolean
   | undefined
   | null
+  | Identified
   | Limited
   | { readonly deny: string; readonly status?: 401 | 403 };
 
@@ -144,8 +154,10 @@ export type Verdict =
  * the `--actors` modules.
  *
  * @example
- * export const authorize: Authorize = async ({ headers, action, type, id }) =>
- *   type === 'cart' && ['read', 'create', 'send'].includes(action) && id === (await userOf(headers.cookie));
+ * export const authorize: Authorize = async ({ headers, action, type, id, event }) => {
+ *   if (type !== 'cart' || id !== (await userOf(headers.cookie))) return false;
+ *   return action === 'read' || action === 'create' || event?.type === 'ADD';
+ * };
  */
 export type Authorize<A extends Machines = Machines> = (
   request: AccessRequest<A>,
@@ -165,6 +177,7 @@ export type Grant = {
   readonly limit: Limit | null;
   /** True if the hook called `snapshot()`. Its decision may then change whenever the actor's state changes. */
   readonly dependsOnActor: boolean;
+  readonly user?: string | undefined;
 };
 
 export const UNLIMITED: Grant = { limit: null, dependsOnActor: false };
@@ -245,11 +258,16 @@ async function runHook(
     if (verdict === true) return { limit: null, dependsOnActor };
     if (!isFields(verdict)) return refusal;
     if ('deny' in verdict) return { deny: String(verdict.deny), status: verdict.status === 401 ? 401 : 403 };
+    const { user, ...limited } = verdict as Limited;
+    if ('user' in verdict && (typeof user !== 'string' || user === ''))
+      throw new Error('`user` in its result must be a string that is not empty');
+    const isUnlimited = user !== undefined && !('context' in verdict) && Object.keys(limited).length === 0;
+    if (isUnlimited) return { limit: null, dependsOnActor, user };
     // Fail closed: if the hook returns an object with a misspelled `context` property, do not grant full access.
-    if (typeof verdict.context !== 'function')
-      throw new Error('its result must be true, false, { context } or { deny }');
+    if (typeof limited.context !== 'function')
+      throw new Error('its result must be true, false, { user }, { context } or { deny }');
     if (ALL_OR_NOTHING.includes(question.action)) return refusal;
-    return { limit: applyLimit(verdict as Limited, call.snapshot), dependsOnActor };
+    return { limit: applyLimit(limited, call.snapshot), dependsOnActor, user };
   } catch (error) {
     if (error instanceof HttpError) throw error;
     return { stack: (error instanceof Error && error.stack) || describeError(error) };
@@ -293,4 +311,9 @@ function hookFailed(stack: string): HttpError {
 /** Whether the error means that access was denied (401 or 403), rather than that something failed. */
 export function isDenial(error: unknown): boolean {
   return error instanceof HttpError && (error.status === 401 || error.status === 403);
+}
+
+/** Whether the hook has denied one action (403). After a 401, the request must end instead of leaving something out. */
+export function isForbidden(error: unknown): boolean {
+  return error instanceof HttpError && error.status === 403;
 }

@@ -5,8 +5,9 @@ import type { ActorType } from '../../actors/model/actor-types.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
+import type { AuditEntry } from '../audit-log.ts';
 import { formatSnapshot, parseHead } from './actor-answers.ts';
-import { type Ask, type Grant, isDenial, type Limit, UNLIMITED } from './authorization.ts';
+import { type Ask, type Grant, isDenial, isForbidden, type Limit, UNLIMITED } from './authorization.ts';
 import type { ActorCursors } from './cursors.ts';
 import type { Cursor } from './headers.ts';
 import { failure } from './route-helpers.ts';
@@ -31,6 +32,8 @@ export type Caller = {
   readonly isRich: boolean;
   /** The HTTP request headers; null for an in-process call through `startNode`. */
   readonly headers: IncomingHttpHeaders | null;
+  /** Awaits an operation, and writes it to the audit log; null for an in-process call. */
+  readonly audit: (<T>(entry: AuditEntry, operation: Promise<T>) => Promise<T>) | null;
 };
 
 /** An actor's snapshot as JSON, before it is redacted for a client. `formatSnapshot` describes the fields. */
@@ -93,12 +96,12 @@ export class Permission {
   }
 }
 
-/** Awaits `allowed`, and returns null instead of throwing if it fails with an access denial (401 or 403). */
-export async function unlessDenied<T>(allowed: T | Promise<T>): Promise<T | null> {
+/** Awaits `allowed`, and returns null instead of throwing if it fails with 403. */
+export async function unlessForbidden<T>(allowed: T | Promise<T>): Promise<T | null> {
   try {
     return await allowed;
   } catch (error) {
-    if (isDenial(error)) return null;
+    if (isForbidden(error)) return null;
     throw error;
   }
 }
@@ -110,7 +113,7 @@ export async function showListed(
   found: FoundActor,
 ): Promise<FoundActor | null> {
   const { actor, row } = found;
-  const grant = ask === null ? UNLIMITED : await unlessDenied(ask({ action: 'read', type, id: actor.id }));
+  const grant = ask === null ? UNLIMITED : await unlessForbidden(ask({ action: 'read', type, id: actor.id }));
   if (grant === null) return null;
   const { limit } = grant;
   if (limit === null) return found;
@@ -220,9 +223,9 @@ export class StreamDisclosure {
     return async () => {
       const limit = await history
         .findLimit({ text })
-        .catch((error) => (isDenial(error) ? 'denied' : Promise.reject(error)));
+        .catch((error) => (isForbidden(error) ? 'denied' : Promise.reject(error)));
       if (limit === 'denied') return present === null ? null : this.#showCurrent(present);
-      return limit === null ? unlessDenied(read.show({ text })) : history.format({ text }, limit);
+      return limit === null ? unlessForbidden(read.show({ text })) : history.format({ text }, limit);
     };
   }
 
@@ -269,7 +272,7 @@ export class StreamDisclosure {
 
   /** Redacts a step, or returns null if it is denied. Throws 401 or 403 if the actor's current state is denied too. */
   async #showCurrent(text: JsonText): Promise<JsonText | null> {
-    const shown = await unlessDenied(this.#read.show({ text }));
+    const shown = await unlessForbidden(this.#read.show({ text }));
     if (shown === null) await this.#read.check();
     return shown;
   }
@@ -281,7 +284,7 @@ async function findProgressAccess(read: Permission, index: number): Promise<Prog
   const access = read
     .findLimit({ text })
     .then((limit): ProgressAccess => (limit === null || limit.show.includes('emitted') ? 'all' : 'type'));
-  return (await unlessDenied(access)) ?? 'nothing';
+  return (await unlessForbidden(access)) ?? 'nothing';
 }
 
 /** Reads an actor's view after the step `index`. Returns null if the store no longer has it. */
@@ -322,12 +325,16 @@ async function findUnseen({ caller, type, id }: Permission, after: number): Prom
   const deleted = await findDeletion();
   if (view === null || deleted > written)
     return caller.ask === null ? null : { first: deleted, last: deleted, present: null, history: null };
-  const history = new Permission(caller, 'history', type, id);
+  // An anonymous client may be allowed to read, and get a 401 only for the history.
+  const checkHistory = () =>
+    new Permission(caller, 'history', type, id)
+      .check()
+      .catch((error) => (isDenial(error) ? null : Promise.reject(error)));
   return {
     // Send the deletion itself to a returning client: it reveals no data, and the client must learn of it.
     first: after === 0 ? deleted + 1 : deleted,
     last: written,
     present: answerText(written, view, '[]'),
-    history: written > after ? await unlessDenied(history.check()) : null,
+    history: written > after ? await checkHistory() : null,
   };
 }

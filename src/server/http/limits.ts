@@ -13,7 +13,12 @@ export type Limits = {
   readonly requestsPerSecond: number;
   /** While etcd's watches wait for room in `unreadBytes`, a client that reads nothing for this long is disconnected. */
   readonly stalledMs: number;
+  /** The maximum number of streams and long polls. Further ones get 429. */
+  readonly streams: number;
+  /** It exceeds `streams`, so that probes and other requests still get a connection. */
   readonly connections: number;
+  /** The longest time for which a stream relies on the credentials that have opened it. */
+  readonly streamMs: number;
   /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
   readonly headersMs: number;
   readonly requestMs: number;
@@ -35,7 +40,9 @@ export const LIMITS: Limits = {
   unreadBytes: 128 * 1024 * 1024,
   requestsPerSecond: Number.POSITIVE_INFINITY,
   stalledMs: 5000,
-  connections: 10_000,
+  streams: 10_000,
+  connections: 12_000,
+  streamMs: 60_000,
   headersMs: 10_000,
   requestMs: 30_000,
   historyBytes: 4 * 1024 * 1024,

@@ -1,7 +1,10 @@
 import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { ERROR } from '../../../machines/operations.ts';
+import { HttpError } from '../../actors/model/errors.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
+import type { Limits } from './limits.ts';
 
 /**
  * The maximum number of pipelined requests on one connection. Beyond it, the connection is closed, so that one client
@@ -18,14 +21,15 @@ export class OpenResponses {
   readonly #unread = new TransientMap<ServerResponse, number>();
   /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
   readonly #streaming = new WeakSet<Socket>();
-  /** How many of the open requests are streams. */
+  /** How many of the open requests are streams or long polls. */
   streams = 0;
   #latest = { text: '', bytes: Buffer.alloc(0) };
+  readonly #limits: Limits;
   #freeBytes: number;
 
-  /** @param unreadBytes the maximum total size of buffered responses, across all connections */
-  constructor(server: Server, unreadBytes: number) {
-    this.#freeBytes = unreadBytes;
+  constructor(server: Server, limits: Limits) {
+    this.#limits = limits;
+    this.#freeBytes = limits.unreadBytes;
     server.prependListener('request', ({ socket }, response) => {
       const open = this.#connections.get(socket) ?? this.#follow(socket);
       open.push(response);
@@ -56,19 +60,32 @@ export class OpenResponses {
     this.#freeBytes -= bytes;
   }
 
+  /** Counts a response as a stream until it closes. @throws HttpError 429 if all stream slots are taken */
+  takeStreamSlot(response: ServerResponse): void {
+    if (this.streams >= this.#limits.streams) {
+      const text = `this node already has ${this.#limits.streams} streams and long polls; use another node`;
+      throw new HttpError(429, ERROR.temporarilyUnavailable, text, {
+        'retry-after': '1',
+        connection: 'close',
+      });
+    }
+    this.streams += 1;
+    response.once('close', () => {
+      this.streams -= 1;
+    });
+  }
+
   /**
    * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
    * @returns a sink whose buffered bytes count towards the `unreadBytes` limit; null if the connection is closed
+   * @throws HttpError 429 if all stream slots are taken
    */
   stream(response: ServerResponse): EventSink | null {
     const { socket } = response.req;
     if (this.#connections.get(socket)?.at(-1) !== response) socket.destroy();
     if (socket.destroyed) return null;
+    this.takeStreamSlot(response);
     this.#streaming.add(socket);
-    this.streams += 1;
-    response.once('close', () => {
-      this.streams -= 1;
-    });
     response.on('drain', () => this.#release(response));
     return {
       get destroyed() {
@@ -78,6 +95,7 @@ export class OpenResponses {
         return response.writableEnded;
       },
       write: (text) => {
+        if (response.writableEnded) return false;
         if (response.write(this.#bytesOf(text))) return true;
         // Node.js buffers writes until the next tick. Flush now, to count only the bytes that remain unsent.
         socket.uncork();
@@ -85,7 +103,11 @@ export class OpenResponses {
         return false;
       },
       on: (event, listener) => response.on(event, listener),
-      end: () => response.end(),
+      end: () => {
+        response.end();
+        // The connection closes when the client has read the rest, which it may never do.
+        if (response.writableLength > 0) socket.setTimeout(this.#limits.requestMs, () => socket.destroy());
+      },
       destroy: () => socket.destroy(),
     };
   }

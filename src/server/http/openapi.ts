@@ -13,6 +13,8 @@ import {
   type Schema,
 } from './route-schemas.ts';
 
+const COMPONENT = '#/components/schemas/';
+
 /** Builds a node's OpenAPI 3.1 document. It describes the routes, and each actor type's event and input schemas. */
 export function buildDocument(
   routes: readonly { readonly method: string; readonly url: string }[],
@@ -23,14 +25,18 @@ export function buildDocument(
   const paths: { [path: string]: { [method: string]: object } } = {};
   const schemas: { [name: string]: Schema } = { ...COMPONENTS };
   const operations = { ...OPERATIONS, ...overrides };
-  const add = (path: string, method: string, operation: Operation) => {
-    paths[path] = { ...paths[path], [method.toLowerCase()]: describeOperation(path, operation) };
+  const add = (path: string, method: string, operation: Operation, of = types.all) => {
+    const indexes = new Set(of.flatMap((type) => [...type.indexes.marks.keys()]));
+    paths[path] = {
+      ...paths[path],
+      [method.toLowerCase()]: describeOperation(path, operation, [...indexes]),
+    };
   };
   for (const { method, url } of routes) {
     const path = url.replace(/:(\w+)/g, '{$1}').replace('*', url.startsWith('/actors') ? '{id}' : '{key}');
     for (const operation of operations[`${method} ${url}`] ?? []) {
       add(path + (operation.suffix ?? ''), method, operation);
-      if (url !== '/actors/:type/*') continue;
+      if (!url.startsWith('/actors/:type')) continue;
       // In OpenAPI, a concrete path such as `/actors/order/{id}` takes precedence over `/actors/{type}/{id}`. So each
       // concrete path must list every operation, even those that have no type-specific schema.
       for (const [position, type] of types.all.entries()) {
@@ -39,7 +45,9 @@ export function buildDocument(
           addComponent(schemas, `${name}.${part}`, schema),
         );
         const own = { ...operation, id: `${operation.id}_${name}`, ...(body && { body }) };
-        add(path.replace('{type}', encodeURIComponent(type.name)) + (operation.suffix ?? ''), method, own);
+        add(path.replace('{type}', encodeURIComponent(type.name)) + (operation.suffix ?? ''), method, own, [
+          type,
+        ]);
       }
     }
   }
@@ -54,7 +62,8 @@ export function buildDocument(
   };
 }
 
-function describeOperation(path: string, operation: Operation): object {
+/** @param indexes the names that `where.NAME` stands for */
+function describeOperation(path: string, operation: Operation, indexes: readonly string[]): object {
   const { id, summary, query = [], headers = [], body, answer, status = 200, media } = operation;
   const json = (schema: Schema) => ({ 'application/json': { schema } });
   const text = { type: 'string' };
@@ -68,12 +77,11 @@ function describeOperation(path: string, operation: Operation): object {
         required: true,
         schema: text,
       })),
-      ...query.map((name) => ({
-        name,
-        in: 'query',
-        description: PARAMETERS[name][0],
-        schema: PARAMETERS[name][1],
-      })),
+      ...query.flatMap((parameter) => {
+        const [description, schema] = PARAMETERS[parameter];
+        const names = parameter === 'where.NAME' ? indexes.map((index) => `where.${index}`) : [parameter];
+        return names.map((name) => ({ name, in: 'query', description, schema }));
+      }),
       ...headers.map((name) => ({ name, in: 'header', description: HEADERS[name], schema: text })),
     ],
     ...(body && { requestBody: { required: true, content: json(body) } }),
@@ -120,17 +128,31 @@ function buildBodySchema(
 }
 
 /**
- * Adds a schema to the OpenAPI document's `components`, rewrites the schema's internal `$ref`s to that location, and
- * returns a reference to the schema.
+ * Adds a schema to the OpenAPI document's `components`, and returns a reference to it. Each of its `$defs` becomes a
+ * component of its own, because generators take `$defs` inside a component for a field of the value.
  */
 function addComponent(
   schemas: { [name: string]: Schema },
   name: string,
-  { $schema, ...schema }: Schema,
+  { $schema, $defs = {}, ...schema }: Schema,
 ): Schema {
-  const $ref = `#/components/schemas/${name}`;
-  schemas[name] = JSON.parse(JSON.stringify(schema), (key, value) =>
-    key === '$ref' && typeof value === 'string' && value.startsWith('#') ? $ref + value.slice(1) : value,
-  );
-  return { $ref };
+  const parts = Object.entries($defs as { [key: string]: Schema }).map(([key, definition], position) => ({
+    pointer: `#/$defs/${key}`,
+    component: `${name}.defs.${/^[A-Za-z_][\w-]*$/.test(key) ? key : position}`,
+    definition,
+  }));
+  parts.push({ pointer: '#', component: name, definition: schema });
+  const relocate = (ref: string) => {
+    const plain = ref.replaceAll('~1', '/').replaceAll('~0', '~');
+    const part =
+      parts.find(({ pointer }) => plain === pointer) ??
+      parts.find(({ pointer }) => ref.startsWith(`${pointer}/`));
+    return part === undefined ? ref : COMPONENT + part.component + plain.slice(part.pointer.length);
+  };
+  for (const { component, definition } of parts) {
+    schemas[component] = JSON.parse(JSON.stringify(definition), (key, value) =>
+      key === '$ref' && typeof value === 'string' ? relocate(value) : value,
+    );
+  }
+  return { $ref: COMPONENT + name };
 }

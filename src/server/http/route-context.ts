@@ -5,17 +5,12 @@ import type { ActorService } from '../../actors/actor-service.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import type { Rights } from '../../host/token.ts';
 import type { Timers } from '../../runtime/ports.ts';
+import type { AuditEntry } from '../audit-log.ts';
 import type { Ask, Question } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';
 import type { Operations } from './route-schemas.ts';
 
-/** The services and checks that all route handlers share. */
-export type RouteContext = {
-  readonly app: FastifyInstance;
-  readonly actors: ActorService;
-  readonly openResponses: OpenResponses;
-  /** Aborted when the node begins to shut down. */
-  readonly closing: AbortSignal;
+export type RequestChecks = {
   /** Checks the request's bearer token. Throws an `HttpError` 401 or 403 unless the token grants `rights`. */
   readonly authorize: (request: FastifyRequest, rights: Rights) => void;
   /**
@@ -25,6 +20,29 @@ export type RouteContext = {
   readonly authorizeClient: (request: FastifyRequest, rights: Rights) => void;
   /** Binds the application's `authorize` hook to a request. Returns null if there is no hook, or for an admin token. */
   readonly bindHook: (request: FastifyRequest) => Ask | null;
+  /**
+   * Calls `end` when the client of a stream or a long poll must present its credentials again: within a minute if the
+   * hook applies to it, and otherwise within a minute after its token has lost the `needed` rights (default: `read`).
+   */
+  readonly onStreamExpiry: (reply: FastifyReply, end: () => void, needed?: Rights) => void;
+  /**
+   * Awaits an operation, and writes it to the audit log unless it was refused.
+   * @param entries a function gets the operation's result, or undefined if its outcome is unknown
+   */
+  readonly audit: <T>(
+    request: FastifyRequest,
+    entries: AuditEntry | ((result: T | undefined) => readonly AuditEntry[]),
+    operation: Promise<T>,
+  ) => Promise<T>;
+};
+
+/** The services and checks that all route handlers share. */
+export type RouteContext = RequestChecks & {
+  readonly app: FastifyInstance;
+  readonly actors: ActorService;
+  readonly openResponses: OpenResponses;
+  /** Aborted when the node begins to shut down. */
+  readonly closing: AbortSignal;
   /** Converts any error to an `HttpError`, and logs it if its status is 5xx. */
   readonly toHttpError: (error: unknown, request: FastifyRequest, reply: FastifyReply) => HttpError;
   /** Maps each URL pattern registered by `addClientResource` to its handlers. `/batch` dispatches its calls to them. */

@@ -94,12 +94,12 @@ export function parseSince({ headers, query }: FastifyRequest): Cursor | null {
  * Writes the response headers for server-sent events, and returns the sink. Returns null if the connection is closed.
  */
 export function beginEvents(
-  { openResponses }: RouteContext,
+  { openResponses, onStreamExpiry }: RouteContext,
   reply: FastifyReply,
   headers = {},
 ): EventSink | null {
-  reply.hijack();
   const sink = openResponses.stream(reply.raw);
+  reply.hijack();
   if (sink === null) return null;
   reply.raw.writeHead(200, {
     'content-type': 'text/event-stream; charset=utf-8',
@@ -108,6 +108,11 @@ export function beginEvents(
     connection: 'close',
     'x-accel-buffering': 'no',
     ...headers,
+  });
+  onStreamExpiry(reply, () => {
+    // Other clients of server-sent events ignore this field, and reconnect as after any end.
+    sink.write('reconnect: now\n\n');
+    sink.end();
   });
   return sink;
 }

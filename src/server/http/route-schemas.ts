@@ -65,7 +65,7 @@ export const PARAMETERS = {
     TEXT,
   ],
   ...FILTER_PARAMETERS,
-  'where.NAME': ['The indexed field NAME of `meta.indexes` has this value', TEXT],
+  'where.NAME': ['The value that this field of `meta.indexes` must have', TEXT],
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
   all: ['Required if no filter is given', FLAG],

@@ -4,7 +4,7 @@ import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/j
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
 import type { Valid } from '../../actors/executor/validation.ts';
-import { type ActorType, knowsEvent } from '../../actors/model/actor-types.ts';
+import { type ActorType, findRouteProblem, knowsEvent } from '../../actors/model/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { Issue } from '../../actors/model/schemas.ts';
@@ -26,6 +26,8 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
 const MAX_EVENT_LENGTH = 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
+/** Marks an actor ref in a snapshot. In other JSON it is only data, until the actor is exported and imported. */
+const REF_FIELD = /"xstate\$\$type\\*"/;
 
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'idempotencyKey'> &
@@ -50,10 +52,19 @@ export async function callActor(
   if (given.type === 'replace') checkState(given.state);
   const field = given.type === 'send' ? 'event' : 'state' in given ? 'state' : 'input';
   const encoded = field in given ? encodeField(actors, given[field as keyof ActorCall], field) : null;
-  const parsed = type.schemas === null ? null : await validateCall(actors, type, given, encoded);
+  const parsed =
+    type.schemas === null
+      ? null
+      : await validateCall(actors, type, given, encoded).catch((error) =>
+          refuseInvalid(caller, buildQuestion(given, encoded), error),
+        );
   const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
   let call = given;
   if (ask !== null) await ask(buildQuestion(call, text));
+  // Refs and timers can send events to any actor, about which the hook is never asked.
+  if (ask !== null && (call.type === 'import' || REF_FIELD.test(text ?? '')))
+    await ask({ action: 'operate' });
+  if (call.type === 'send') checkRoute(type, call.event as AnyEventObject);
   if (call.type === 'import') await admitImport(caller, call, text as string);
   if (ask !== null && call.idempotencyKey !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), call.idempotencyKey);
@@ -70,13 +81,39 @@ export async function callActor(
       : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
   if (call.idempotencyKey !== undefined && (parsed !== null || isPlainKey(call.idempotencyKey)))
     Object.assign(op, { payloadHash: hashPayload(encoded ?? '') });
-  const { outcome, index } = await traceRequest(op, caller.headers, (traced) =>
-    actors.request(traced, (text?.length ?? 0) + ENVELOPE_BYTES),
-  );
   const read = new Permission(caller, 'read', type, call.id);
-  if (index === null || outcome.type === 'error') throw await showRefusal(read, failure(outcome));
+  const { outcome, index } = await submit(caller, op, text?.length ?? 0).catch(async (error) => {
+    throw await showRefusal(read, error);
+  });
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
+}
+
+/** Runs an operation on the store. All but events and plain creations go to the audit log. @throws HttpError */
+function submit({ actors, headers, audit }: Caller, op: ActorOperation, payloadBytes: number) {
+  const answer = traceRequest(op, headers, (traced) => actors.request(traced, payloadBytes + ENVELOPE_BYTES));
+  const applied = answer.then(({ outcome, index }) => {
+    if (index === null || outcome.type === 'error') throw failure(outcome);
+    return { outcome, index };
+  });
+  if (audit === null || op.type === 'send' || op.type === 'create') return applied;
+  return audit({ action: op.type === 'remove' ? 'delete' : op.type, type: op.actor, id: op.id }, applied);
+}
+
+/** Throws the error of a schema if the hook would allow the request. Other clients must not learn what is valid. */
+async function refuseInvalid({ ask }: Caller, question: Question, invalid: unknown): Promise<never> {
+  if (!(invalid instanceof HttpError)) throw invalid;
+  await ask?.(question).catch((error) => {
+    // A hook may rely on the schema, and throw for this value.
+    if (error.status !== 500) throw error;
+    throw invalid.status === 400 ? malformed('the body does not match its schema') : invalid;
+  });
+  throw invalid;
+}
+
+function checkRoute(type: ActorType, event: AnyEventObject): void {
+  const problem = findRouteProblem(type, event.type);
+  if (problem !== null) throw malformed(problem);
 }
 
 /**
@@ -130,8 +167,7 @@ async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index:
   const { deadLetters } = await readOrFail(actors, actor, id, null);
   if (deadLetters === undefined || (await actors.hasElsewhere?.(actor)))
     await throwUnknownType(caller, actor);
-  const { outcome, index } = await actors.request({ type: 'discard', actor, id }, ENVELOPE_BYTES);
-  if (index === null || outcome.type === 'error') throw failure(outcome);
+  const { index } = await submit(caller, { type: 'discard', actor, id }, 0);
   return { index, body: JSON.stringify({ index }) };
 }
 
@@ -175,11 +211,14 @@ export async function admit(
  * types if the caller is allowed to see them
  */
 async function throwUnknownType({ actors, ask }: Caller, type: string, id?: string): Promise<never> {
+  const mayKnow = await ask?.({ action: 'types' }).catch(
+    (error) => error.status === 401 && Promise.reject(error),
+  );
   if (await actors.hasElsewhere?.(type))
     throw unavailable(
       `this worker has no actor type ${JSON.stringify(type)}, but another one has; ask that one`,
     );
-  const mayKnow = await ask?.({ action: 'types' }).catch(() => false);
+
   const known = actors.types.names.join(', ');
   const text =
     known === ''
@@ -292,7 +331,7 @@ export function checkStatus(status: string | undefined): void {
 function checkEvent(event: unknown): void {
   if (!isFields(event) || typeof event.type !== 'string' || event.type === '')
     throw malformed('an event must be an object with a type, such as {"type": "PAY"}');
-  // XState raises `xstate.*` events itself, for example when a timer fires. Clients may send only `xstate.route`.
+  // XState raises `xstate.*` events itself, for example when a timer fires. `checkRoute` decides on `xstate.route`.
   if (event.type.startsWith('xstate.') && event.type !== 'xstate.route')
     throw malformed(`${event.type} is an event that only XState may send`);
 }

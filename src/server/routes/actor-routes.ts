@@ -14,7 +14,7 @@ import { RICH_JSON, revive } from '../../protocol/rich-json.ts';
 import { isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { Cursors } from '../http/cursors.ts';
-import { type Caller, unlessDenied } from '../http/disclosure.ts';
+import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {
   etag,
   parseIdempotencyHeaders,
@@ -59,6 +59,7 @@ export function addActorRoutes(routes: RouteContext): void {
       openCursors: ask && ((name) => cursors.open(request.raw, name)),
       isRich: request.headers.accept?.includes(RICH_JSON) === true,
       headers: request.headers,
+      audit: (entry, operation) => routes.audit(request, entry, operation),
     };
   };
   addClientResource(routes, `${PREFIX}:type/*`, {
@@ -71,7 +72,7 @@ export function addActorRoutes(routes: RouteContext): void {
       const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
       if (isStream) return watchOne(routes, caller, { type: actor, id }, request, reply);
       if (Object.keys(query).some((name) => name !== 'since'))
-        return waitFor(caller, actor, id, query, reply);
+        return waitFor(routes, caller, { type: actor, id }, query, reply);
       return read(caller, actor, id, request, reply);
     },
     POST: (request, reply) => {
@@ -263,7 +264,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   // Authorize each step separately, because the actor may have belonged to another user at the time of that step.
   const shown = await Promise.all(
     items.map(({ index: at, step }) =>
-      unlessDenied(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
+      unlessForbidden(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
     ),
   );
   const texts = shown.filter((text) => text !== null);

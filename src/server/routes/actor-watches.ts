@@ -7,7 +7,7 @@ import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts'
 import { isActiveIn } from '../../actors/model/migration.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
-import { monotonicMs, NamedTimers } from '../../host/clock.ts';
+import { NamedTimers } from '../../host/clock.ts';
 import { DELTA_JSON, deriveBase } from '../../protocol/snapshot-deltas.ts';
 import { isCount, isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
@@ -22,9 +22,6 @@ import { beginEvents, parseSince } from '../http/route-helpers.ts';
 import { admit, checkStatus, readActor } from './actor-calls.ts';
 
 /** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
-
-/** How often an open stream is authorized again, in case the user's session has ended. */
-const RECHECK_MS = 60_000;
 
 type ActorSink = ChangeSink & {
   /** Sends a progress event. If omitted, the stream has only snapshots. */
@@ -124,16 +121,15 @@ async function prepareAdmitted(
     index,
     cursorOf: (at) => disclosure.cursorOf(at),
     open(sink) {
-      const filtered = filterSink(sink, read, disclosure);
+      const filtered = filterSink(sink, disclosure);
       open(sink.emit === undefined ? filtered : mergeProgress(filtered, watchProgress));
     },
   };
 }
 
 /** Wraps `sink` so that it gets only what the client may see. The stream pauses while the `authorize` hook runs. */
-function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclosure): MergedSink {
+function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
   const { schedule = (decide) => void decide(), emit = () => true } = sink;
-  let checkedMs = monotonicMs();
   let isDeciding = false;
   let hasFailed = false;
   let resume = () => {};
@@ -141,14 +137,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
     hasFailed = true;
   };
-  // Reauthorizes the stream if due. It is called on changes too, because a slow client gets no keep-alives.
-  const recheckIfDue = () => {
-    if (read.caller.ask === null || monotonicMs() - checkedMs < RECHECK_MS) return;
-    checkedMs = monotonicMs();
-    read.check().catch(fail);
-  };
   const pass = (decision: ReturnType<StreamDisclosure['decide']>, write: (text: JsonText) => boolean) => {
-    recheckIfDue();
     const send = (text: JsonText | null) => !hasFailed && (text === null || write(text));
     if (typeof decision !== 'function') return send(decision);
     isDeciding = true;
@@ -163,10 +152,7 @@ function filterSink(sink: ActorSink, read: Permission, disclosure: StreamDisclos
     needsOnlyStates: sink.needsOnlyStates === true,
     change: (at, data) => pass(disclosure.decide(at, data), (text) => sink.change(at, text)),
     emit: (progress) => pass(disclosure.decideProgress(progress), (text) => emit(text, progress.serial)),
-    progress(at) {
-      recheckIfDue();
-      return !hasFailed && sink.progress(at);
-    },
+    progress: (at) => !hasFailed && sink.progress(at),
     on(event, listener) {
       if (event === 'close') return sink.on(event, listener);
       resume = listener;
@@ -347,9 +333,9 @@ export type WaitQuery = { readonly [name in 'state' | 'tag' | 'status' | 'wait' 
  * @throws HttpError 409 if the actor ends or fails without matching, and 412 on timeout
  */
 export async function waitFor(
+  routes: RouteContext,
   caller: Caller,
-  type: string,
-  id: string,
+  { type, id }: Pick<Watched, 'type' | 'id'>,
   query: WaitQuery,
   reply: FastifyReply,
 ): Promise<string> {
@@ -384,10 +370,10 @@ export async function waitFor(
     since ?? parseCursor(present.cursor ?? `${present.index}`, 'cursor'),
   );
   /** Reads the actor once more at the timeout. The stream may have missed changes because this node is partitioned. */
-  const conclude = async () => {
+  const conclude = async (when: string) => {
     const { text, written } = await readActor(read, null);
     if (text !== null && take(written, text)) return text;
-    const problem = `${type} ${id} has not met the condition within ${waitMs} ms; poll again`;
+    const problem = `${type} ${id} has not met the condition ${when}; poll again`;
     throw new HttpError(412, ERROR.preconditionFailed, problem, {}, last ?? {});
   };
   const timers = new NamedTimers();
@@ -395,10 +381,13 @@ export async function waitFor(
   let isOver = false;
   return new Promise<string>((resolve, reject) => {
     if (reply.raw.destroyed) return reject(unavailable('the connection is closed', 429));
-    timers.set('wait', waitMs, () => {
+    const end = (when: string) => {
+      if (!isOver) resolve(conclude(when));
       isOver = true;
-      resolve(conclude());
-    });
+    };
+    routes.openResponses.takeStreamSlot(reply.raw);
+    routes.onStreamExpiry(reply, () => end('yet, and the client must be authorized again'));
+    timers.set('wait', waitMs, () => end(`within ${waitMs} ms`));
     reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
     const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
     const sink: ActorSink = {
@@ -422,6 +411,7 @@ export async function waitFor(
     };
     stream.open(sink);
   }).finally(() => {
+    isOver = true;
     timers.clearAll();
     for (const close of closers) close();
   });

@@ -27,6 +27,8 @@ const IDLE_MS = 60_000;
  * enough for the largest possible actor as escaped JSON.
  */
 const MAX_PART_BYTES = 15 * 1024 * 1024;
+/** A restore takes many requests. The audit log also has its start, which blocks all other clients. */
+const RESTORE_ACTIONS = { load: 'restore.start', end: 'restore', abort: 'restore.abort' } as const;
 
 export function addBackupRoutes(routes: RouteContext, store: BackupStore, format: ClusterFormat): void {
   const { authorize } = routes;
@@ -55,6 +57,8 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
             await yieldToEventLoop();
           }
         }
+        // Log it before the first byte, because a client can keep a part of a backup.
+        await routes.audit(request, { action: 'backup', index: header.index }, Promise.resolve());
         reply.hijack();
         reply.raw.writeHead(200, {
           'content-type': 'application/jsonl',
@@ -81,11 +85,15 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
     routes,
     '/restore',
     {
-      POST: async ({ body }) => {
-        const text = typeof body === 'string' ? body : '';
-        const { outcome, index } = await store.restore(parseRestore(text, format), text.length);
-        if (outcome.type === 'error') throw failure(outcome);
-        return { index };
+      POST: (request) => {
+        const text = typeof request.body === 'string' ? request.body : '';
+        const op = parseRestore(text, format);
+        const applied = store.restore(op, text.length).then(({ outcome, index }) => {
+          if (outcome.type === 'error') throw failure(outcome);
+          return { index };
+        });
+        if (op.action === 'load' && op.part > 0) return applied;
+        return routes.audit(request, { action: RESTORE_ACTIONS[op.action] }, applied);
       },
     },
     { POST: 'admin' },

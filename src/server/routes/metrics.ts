@@ -10,6 +10,7 @@ import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { PeerState } from '../../transport/peer-transport.ts';
 import type { Live } from '../../util/live.ts';
+import type { AuditLog } from '../audit-log.ts';
 import { listExpiries, type NodeCredentials } from '../credential-files.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 
@@ -346,6 +347,19 @@ export function addCredentialMetrics(
     registers: [registry],
     collect() {
       for (const { option, endMs } of listExpiries(credentials.current)) this.set({ option }, endMs / 1000);
+    },
+  });
+}
+
+export function addDenialMetrics(registry: Registry, { denials }: AuditLog): void {
+  new Counter({
+    name: 'actorum_access_denials_total',
+    help: 'Requests that got 401 (unauthenticated) or 403 (forbidden), and failed handshakes on the etcd port (certificate)',
+    labelNames: ['reason'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const [reason, count] of Object.entries(denials)) this.inc({ reason }, count);
     },
   });
 }

@@ -72,13 +72,25 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
           ...(progress === 'true' ? { match, unreachable } : {}),
         };
       },
-      POST: (request) => ask(node, 'change_members', parseObjectBody(request)),
+      POST: (request) => {
+        const change = parseObjectBody(request);
+        return routes.audit(
+          request,
+          { action: 'members', change: JSON.stringify(change) },
+          ask(node, 'change_members', change),
+        );
+      },
     },
     { POST: 'admin' },
   );
 
   const admin = { POST: 'admin' } as const;
-  addResource(routes, '/init', { POST: async () => ({ founded: await node.init() }) }, admin);
+  addResource(
+    routes,
+    '/init',
+    { POST: async (request) => ({ founded: await routes.audit(request, { action: 'init' }, node.init()) }) },
+    admin,
+  );
   addResource(routes, '/compact', { POST: () => node.compact() }, admin);
 
   addResource(routes, '/peers', { GET: () => node.invitation() }, { GET: 'admin' });

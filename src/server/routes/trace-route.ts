@@ -1,4 +1,5 @@
 import { catalogue } from '../../../machines/index.ts';
+import { unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, wallMs } from '../../host/clock.ts';
 import { packageVersion } from '../../host/package.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
@@ -27,9 +28,10 @@ export function addTraceRoute(
     {
       GET: (request, reply) => {
         if (request.method !== 'GET') return reply.send();
-        reply.hijack();
+        if (closing.aborted) throw unavailable('this node is shutting down');
         const { raw } = reply;
         const sink = routes.openResponses.stream(raw);
+        reply.hijack();
         if (sink === null) return reply;
         raw.writeHead(200, {
           'content-type': 'application/jsonl',
@@ -63,7 +65,8 @@ export function addTraceRoute(
           return true;
         };
         const stop = node.trace(new Tracer(write, () => monotonicMs() - startMs));
-        const end = () => raw.end();
+        const end = () => sink.end();
+        routes.onStreamExpiry(reply, end, 'admin');
         closing.addEventListener('abort', end);
         raw.once('close', () => {
           closing.removeEventListener('abort', end);

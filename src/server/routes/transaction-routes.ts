@@ -30,6 +30,7 @@ import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
 import { take } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import type { AuditEntry } from '../audit-log.ts';
 import type { Question } from '../http/authorization.ts';
 import {
   KEY_LIMIT_BYTES,
@@ -126,9 +127,24 @@ async function run(
     await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
     return readInSlices(node, query(node, transaction));
   }
-  const { outcome, index } = await commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null);
-  if (outcome.type !== 'txn_ok') throw failure(outcome);
-  return { result: JSON.parse(outcome.result) as TransactionResult, index };
+  const committed = commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null).then(
+    ({ outcome, index }) => {
+      if (outcome.type !== 'txn_ok') throw failure(outcome);
+      return { result: JSON.parse(outcome.result) as TransactionResult, index };
+    },
+  );
+  if (listPrefixDeletions(transaction).length === 0) return committed;
+  return routes.audit(request, (answer) => listPrefixDeletions(transaction, answer?.result), committed);
+}
+
+/** Lists the prefix deletions in the branch that a transaction has taken, or in both if its result is unknown. */
+function listPrefixDeletions(transaction: Transaction, result?: TransactionResult): readonly AuditEntry[] {
+  const taken = result?.succeeded ? transaction.success : transaction.failure;
+  return (result === undefined ? listSteps(transaction) : taken).flatMap((step) =>
+    step.type === 'delete' && !isSingleKey(step.range)
+      ? [{ action: 'kv.deletePrefix', key: bytesToText(step.range.from) }]
+      : [],
+  );
 }
 
 function* query(node: ServedNode, transaction: Transaction) {

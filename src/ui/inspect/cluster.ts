@@ -67,7 +67,7 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
 /** Reads the trace of one node, again and again when the connection ends. */
 function followNode(trace: RunTrace, address: HttpAddress, node: string): Observable<void> {
   let isDown = false;
-  const read = async (signal: AbortSignal) => {
+  const read = async (signal: AbortSignal): Promise<void> => {
     const askedMs = monotonicMs();
     const answer = await openRequest(`${address.url}/trace`, address);
     if (answer.statusCode !== 200 || signal.aborted) return void answer.destroy();
@@ -84,6 +84,8 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
         isFirst = false;
       }
     }
+    // Under an `authorize` hook, a running node ends its trace once a minute.
+    if (monotonicMs() - askedMs > RETRY_MS) return read(signal);
   };
   const ended = () => {
     if (!isDown) trace.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} does not answer` });
