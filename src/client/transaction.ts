@@ -36,7 +36,7 @@ export type StoredEntry<T> = Entry<T> & {
   readonly created: number;
   /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
-  /** The id of the lease that the key is attached to. */
+  /** The id of the lease that the key is attached to. Under a hook, it is `hidden` for a lease without an owner. */
   readonly lease: string | null;
 };
 

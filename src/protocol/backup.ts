@@ -19,7 +19,7 @@ export type BackupRecord =
       readonly encoding?: Encoding;
     }
   /** A lease. A restore gives it a whole TTL. */
-  | { readonly lease: string; readonly ttlMs: number }
+  | { readonly lease: string; readonly ttlMs: number; readonly owner?: string }
   /** An actor. Its history has the steps with the numbers from `steps[0]` up to, and without, `steps[1]`. */
   | {
       readonly actor: string;

@@ -106,7 +106,7 @@ export function isKeyOperation(op: Fields): boolean {
   }
 }
 
-function isLeaseAction({ action, ttlMs }: Fields): boolean {
-  if (action === 'grant') return isCount(ttlMs);
+function isLeaseAction({ action, ttlMs, owner = '' }: Fields): boolean {
+  if (action === 'grant') return isCount(ttlMs) && typeof owner === 'string';
   return action === 'expire' || action === 'revoke';
 }

@@ -48,7 +48,7 @@ export function isOutboxMessage(value: unknown): boolean {
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
-  ['lease/', v.tuple([count, count])],
+  ['lease/', v.tuple([count, count, v.optional(v.string())])],
   ['lease-clock', v.tuple([count, count])],
   ['lease-count', v.tuple([count, count])],
   ['deleted-bytes', v.tuple([count, count])],
@@ -114,7 +114,7 @@ const RECORDS = new Map<string | undefined, v.GenericSchema>([
       v.check((record) => isWritable(record)),
     ),
   ],
-  ['lease', v.strictObject({ lease: v.custom(isLeaseId), ttlMs: count })],
+  ['lease', v.strictObject({ lease: v.custom(isLeaseId), ttlMs: count, owner: v.optional(v.string()) })],
   [
     'actor',
     v.strictObject({

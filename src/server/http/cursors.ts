@@ -44,7 +44,7 @@ export class Cursors {
   /** Returns the cursor functions for the client that sent `request`, and for the actor `name` (`type/id`). */
   async open(request: IncomingMessage, name: string): Promise<ActorCursors> {
     const key = await this.#deriveKey();
-    const reader = hashReader(request, name);
+    const reader = hashClient(request, name);
     const sign = (index: number) => {
       const digest = createHmac('sha256', key).update(`${index} ${name}`).digest();
       return `${ZEROS}${digest.readBigUInt64BE()}`;
@@ -72,7 +72,11 @@ export class Cursors {
   }
 }
 
-function hashReader({ headers, socket }: IncomingMessage, name: string): string {
+/** Hashes a name with all that can identify a client: its address, and the headers that its requests have in common. */
+export function hashClient(
+  { headers, socket }: Pick<IncomingMessage, 'headers' | 'socket'>,
+  name: string,
+): string {
   const names = Object.keys(headers).filter((header) => !PER_REQUEST.test(header));
   const credentials = names.sort().map((header) => [header, headers[header]]);
   return createHash('sha256')

@@ -50,6 +50,7 @@ import {
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import { admitLease } from './lease-routes.ts';
 import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { deletePrefix } from './transaction-routes.ts';
@@ -80,7 +81,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
       change(node, op, request, reply, isChecked),
     );
   const attach = async (op: WriteOperation, lease: string, request: FastifyRequest, reply: FastifyReply) => {
-    await routes.bindHook(request)?.({ action: 'lease.use', lease });
+    await admitLease(node, routes.bindHook(request), lease);
     return write({ ...op, lease }, request, reply);
   };
 

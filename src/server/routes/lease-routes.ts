@@ -1,11 +1,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import type { LeaseOperation } from '../../../machines/operations.ts';
-import { malformed } from '../../actors/model/errors.ts';
+import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
+import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../protocol/values.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { Ask } from '../http/authorization.ts';
+import { hashClient } from '../http/cursors.ts';
 import { parseJsonBody, parseLeaseId, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
@@ -18,7 +20,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     parseQuery(request, []);
     refuseConditions(request);
     const id = parseLeaseId((request.params as { readonly id: string }).id);
-    await routes.bindHook(request)?.({ action: 'lease.use', lease: id });
+    await admitLease(node, routes.bindHook(request), id);
     return id;
   };
   /** Lists the keys of a lease, if the hook allows this action for each. */
@@ -39,14 +41,15 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   addClientResource(routes, '/leases', {
     async POST(request, reply) {
       parseQuery(request, []);
-      await routes.bindHook(request)?.({ action: 'lease.grant' });
-      const ttlMs = parseTtl(request);
-      return change(
-        { type: 'lease', action: 'grant', id: randomLeaseId(), ttlMs },
-        '/leases',
-        request,
-        reply,
-      );
+      const grant = await routes.bindHook(request)?.({ action: 'lease.grant' });
+      const op = { type: 'lease', action: 'grant', id: randomLeaseId(), ttlMs: parseTtl(request) } as const;
+      if (grant === undefined) return change(op, '/leases', request, reply);
+      // Two users must get two leases, even if they choose the same idempotency key.
+      const { user: owner } = grant;
+      if (owner !== undefined)
+        return change({ ...op, owner }, `/leases of ${JSON.stringify(owner)}`, request, reply);
+      const client = { socket: request.socket, headers: { ...request.headers, host: 'any node' } };
+      return change(op, `/leases of ${hashClient(client, '')}`, request, reply);
     },
   });
 
@@ -78,6 +81,17 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
       return { id, ttlMs, index };
     },
   });
+}
+
+/** @throws HttpError 401 or 403 if the hook denies the use of a lease, or names another user than at its grant */
+export async function admitLease(node: ServedNode, ask: Ask | null, id: string): Promise<void> {
+  if (ask === null) return;
+  const { user } = await ask({ action: 'lease.use', lease: id });
+  // An owner never changes, so only a node that lacks the lease has to catch up.
+  if (!node.keys.leases.has(id)) await awaitReadable(node, null);
+  const owner = node.keys.leases.findOwner(id);
+  if (owner !== undefined && owner !== user)
+    throw new HttpError(403, ERROR.abort, `the lease ${id} belongs to another user`);
 }
 
 function parseTtl(request: FastifyRequest): number {

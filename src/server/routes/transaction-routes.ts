@@ -41,6 +41,7 @@ import {
 } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
+import { admitLease } from './lease-routes.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
 /** `POST /txn`, and the deletion of a prefix, which is a transaction of one step. */
@@ -91,7 +92,11 @@ export function addTransactionRoute(routes: RouteContext, node: ServedNode): voi
     parseQuery(request, []);
     const { result, index } = await run(routes, node, parseTransaction(request), request);
     reply.header('actorum-index', index);
-    return { ...formatResult(result), index };
+    // Under a hook, only the secrecy of its id protects a lease without an owner.
+    const isChecked = routes.bindHook(request) !== null;
+    const showLease = (id: string) =>
+      isChecked && node.keys.leases.findOwner(id) === undefined ? 'hidden' : id;
+    return { ...formatResult(result, showLease), index };
   };
   addClientResource(routes, '/txn', { POST }, { POST: 'read' });
 }
@@ -192,7 +197,8 @@ async function askHook(
     ...transaction.compare.map(({ range }) => questionToRead(range)),
     ...steps.flatMap(questionsOf),
   ];
-  for (const question of questions) await ask(question);
+  for (const question of questions)
+    await (question.action === 'lease.use' ? admitLease(node, ask, question.lease) : ask(question));
   for (const step of steps) {
     if (step.type !== 'delete' || isSingleKey(step.range)) continue;
     // A hook that protects single keys must not be bypassed by a prefix.
@@ -270,12 +276,18 @@ function toRange(
   throw malformed(`${path} must have either a key or a prefix`);
 }
 
-function formatResult(result: StepResult): object {
+function formatResult(result: StepResult, showLease = (id: string) => id): object {
   switch (result.type) {
     case 'txn':
-      return { succeeded: result.succeeded, results: result.results.map(formatResult) };
+      return {
+        succeeded: result.succeeded,
+        results: result.results.map((one) => formatResult(one, showLease)),
+      };
     case 'get':
-      return { items: result.items.map(formatItem), count: result.count };
+      return {
+        items: result.items.map((item) => formatItem(item, item.lease && showLease(item.lease))),
+        count: result.count,
+      };
     case 'put':
       return {};
     case 'delete':
@@ -283,7 +295,7 @@ function formatResult(result: StepResult): object {
   }
 }
 
-function formatItem(item: KeyValue): object {
-  const { written: index, created, version, lease } = item;
+function formatItem(item: KeyValue, lease: string | null): object {
+  const { written: index, created, version } = item;
   return { key: bytesToText(item.key), value: viewOf(item), index, created, version, lease };
 }

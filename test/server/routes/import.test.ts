@@ -203,7 +203,7 @@ it('refuses a snapshot that does not fit, with its path', async () => {
   expect((await ask('PUT', '/actors/ticket/a', good)).status).toBe(201);
 });
 
-it('needs create and replace for an import, and backup and an unlimited read for an export', async () => {
+it('needs create, replace and operate for an import, and backup and an unlimited read for an export', async () => {
   const { ticket, persistAfter } = buildTicket();
   const authorize: Authorize = ({ headers: { may = '' }, action }) =>
     action === 'read' && may.includes('part') ? { context: () => ({}) } : may.includes(action);
@@ -211,7 +211,8 @@ it('needs create and replace for an import, and backup and an unlimited read for
   const put = async (may: string) =>
     (await ask('PUT', '/actors/ticket/a', { snapshot: persistAfter() }, { may })).status;
   const get = async (may: string) => (await ask('GET', '/actors/ticket/a/export', undefined, { may })).status;
-  expect([await put('create'), await put('replace'), await put('create replace')]).toEqual([403, 403, 201]);
+  for (const may of ['create replace', 'create operate', 'replace operate']) expect(await put(may)).toBe(403);
+  expect(await put('create replace operate')).toBe(201);
   expect(await Promise.all(['read', 'backup', 'backup part', 'backup read'].map(get))).toEqual([
     403, 403, 403, 200,
   ]);

@@ -14,6 +14,8 @@ const FILES = [
   'cli/actors',
   'server/http/authorization',
   'server/http/disclosure',
+  'server/http/route-permissions',
+  'server/http/tenants',
   'client/ref',
   'regressions/restore-bills-under-new-keys',
   'regressions/deleted-actor-stays-in-its-keys',

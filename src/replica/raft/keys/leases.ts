@@ -16,7 +16,7 @@ const DUE = 'lease-due/';
 const COUNT = 'lease-count';
 /** The items that are derived from leases and keys, and so are in no backup. */
 export const LEASE_INDEXES = [LEASED, DUE, COUNT];
-export type LeaseItem = readonly [dueMs: number, ttlMs: number];
+export type LeaseItem = readonly [dueMs: number, ttlMs: number, owner?: string];
 type CountItem = readonly [0, count: number];
 
 const TIME_DIGITS = 16;
@@ -35,8 +35,12 @@ export function moveKey(items: StateItems, key: Bytes, from: string | null, to: 
 }
 
 /** Stores a lease from a backup, with a whole TTL. */
-export function loadLease(items: StateItems, id: string, ttlMs: number): void {
-  storeLease(items, id, [readLeaseTime(items) + ttlMs, ttlMs]);
+export function loadLease(items: StateItems, id: string, ttlMs: number, owner?: string): void {
+  storeLease(items, id, buildItem(readLeaseTime(items) + ttlMs, ttlMs, owner));
+}
+
+function buildItem(dueMs: number, ttlMs: number, owner: string | undefined): LeaseItem {
+  return owner === undefined ? [dueMs, ttlMs] : [dueMs, ttlMs, owner];
 }
 
 /** Runs the `lease` chart of each lease. Between two events, a lease is only its stored item, also on the leader. */
@@ -59,6 +63,10 @@ export class Leases {
 
   has(id: string): boolean {
     return this.#items.get(LEASES + id) !== undefined;
+  }
+
+  findOwner(id: string): string | undefined {
+    return this.#items.get<LeaseItem>(LEASES + id)?.[2];
   }
 
   /** Lists the ids of all leases, as they are when the work begins. */
@@ -100,7 +108,7 @@ export class Leases {
   /** Applies an entry, and returns the lease's decision. After `remove`, the caller deletes the keys and the lease. */
   apply(op: LeaseOperation): LeaseEffect | undefined {
     const nowMs = this.clock.advance(op.nowMs);
-    if (op.action === 'grant') return this.#send(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs });
+    if (op.action === 'grant') return this.#send(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, op.owner);
     return this.#send(op.id, op.action === 'expire' ? { type: 'expire', nowMs } : { type: 'revoke' });
   }
 
@@ -125,7 +133,7 @@ export class Leases {
     storeLease(this.#items, id, undefined);
   }
 
-  #send(id: string, event: LeaseEvent): LeaseEffect | undefined {
+  #send(id: string, event: LeaseEvent, newOwner?: string): LeaseEffect | undefined {
     const item = this.#items.get<LeaseItem>(LEASES + id);
     const before = item === undefined ? absent : stepper.at(granted, { ttlMs: item[1], dueMs: item[0] });
     const { snapshot, effects } = stepper.step(before, event);
@@ -140,7 +148,8 @@ export class Leases {
       });
     const [effect] = effects;
     if (effect?.type === 'store') {
-      storeLease(this.#items, id, [effect.dueMs, effect.ttlMs]);
+      const owner = item === undefined ? newOwner : item[2];
+      storeLease(this.#items, id, buildItem(effect.dueMs, effect.ttlMs, owner));
       const name = nameOfDue(effect.dueMs, id);
       if (name < this.#nextDue) this.#nextDue = name;
     }
