@@ -15,6 +15,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The cluster has no leader and cannot accept writes. Bring a majority of its nodes back.
+      - alert: ActorumCertificateExpiring
+        expr: actorum_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate in {{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+      - alert: ActorumStaleCredentials
+        expr: actorum_credentials_stale == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use a changed certificate or token file. Its log has the reason."
       - alert: ActorumFrequentElections
         expr: max by (job) (changes(actorum_raft_term[15m])) > 4
         labels: { severity: warning }

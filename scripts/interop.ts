@@ -9,6 +9,7 @@ import { etcdctl } from './interop/etcdctl.ts';
 import { kubernetes } from './interop/kubernetes.ts';
 import { opentelemetry, sentry } from './interop/monitoring.ts';
 import { next } from './interop/next.ts';
+import { openapi } from './interop/openapi.ts';
 import { orms } from './interop/orms.ts';
 import { patroni } from './interop/patroni.ts';
 import { nginx, servers, vite } from './interop/servers.ts';
@@ -26,6 +27,7 @@ const RECIPES: Record<string, Recipe> = {
   nginx,
   sentry,
   opentelemetry,
+  openapi,
   orms,
   jest,
   pnpm,

@@ -33,7 +33,10 @@ const cartWith = (schemas: Schemas) =>
   } as never) as unknown as AnyStateMachine;
 const tree: z.ZodType = z.lazy(() => z.object({ parts: z.array(tree) }));
 const actors = {
-  large: createMachine({ context: { text: 'x'.repeat(1_000_000) } }),
+  large: createMachine({
+    context: { text: 'x'.repeat(1_000_000) },
+    meta: { indexes: { customer: () => null } },
+  }),
   zod: cartWith({
     input: z.object({ user: z.string().trim() }),
     events: {
@@ -260,6 +263,18 @@ describe('the OpenAPI document', () => {
       routes.filter((route) => !(route in OPERATIONS)),
       'add them to src/server/http/route-schemas.ts',
     ).toEqual([]);
+  });
+
+  it('has no nested definitions and no placeholder for an index, which break generators', async () => {
+    const { body } = await ask('GET', '/openapi.json');
+    expect(JSON.stringify(body).match(/\$defs|where\.NAME/g)).toBeNull();
+    const listLookups = (type: string) =>
+      JSON.stringify(body.paths[`/actors/${type}`].get).match(/where\.\w+/g);
+    expect(['{type}', 'large', 'zod'].map(listLookups)).toEqual([
+      ['where.customer'],
+      ['where.customer'],
+      null,
+    ]);
   });
 
   it('describes the requests that a node takes, and its answers', async () => {

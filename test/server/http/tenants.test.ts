@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as v from 'valibot';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { assign, createMachine, sendTo, setup, waitFor } from 'xstate';
+import { type AnyEventObject, assign, createMachine, sendTo, setup, waitFor } from 'xstate';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { connect } from '../../../src/client/index.ts';
 import type { AccessRequest, Authorize } from '../../../src/server/index.ts';
@@ -27,7 +27,7 @@ const buildOrder = (id: string, meta = {}) =>
     initial: 'open',
     on: {
       NOTE: { actions: assign({ notes: ({ context }) => context.notes + 1 }) },
-      REPLY: { actions: sendTo(({ event }) => event.to, { type: 'SHIP' }) },
+      REPLY: { actions: sendTo(({ event }) => (event as AnyEventObject).to, { type: 'SHIP' }) },
     },
     states: {
       open: { meta: { margin: 'internal' }, on: { SHIP: 'shipped' } },

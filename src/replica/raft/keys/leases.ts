@@ -16,7 +16,9 @@ const DUE = 'lease-due/';
 const COUNT = 'lease-count';
 /** The items that are derived from leases and keys, and so are in no backup. */
 export const LEASE_INDEXES = [LEASED, DUE, COUNT];
-export type LeaseItem = readonly [dueMs: number, ttlMs: number, owner?: string];
+export type LeaseItem =
+  | readonly [dueMs: number, ttlMs: number]
+  | readonly [dueMs: number, ttlMs: number, owner: string];
 type CountItem = readonly [0, count: number];
 
 const TIME_DIGITS = 16;
