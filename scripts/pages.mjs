@@ -8,6 +8,7 @@ const PLAY = 'src/ui/play/page';
 const CONSOLE = 'src/ui/console';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
+const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8'));
 
 /**
  * Builds dist/report-page.js, and dist/inspect-page.json: the live view with the
@@ -16,13 +17,14 @@ const CHARTS = 'docs/charts';
  */
 export async function buildPages(build) {
   writeFileSync('dist/report-page.js', await bundleOf(build, 'src/testing/report/page/main.ts', {}));
-  const script = await bundleOf(build, `${PAGE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
+  const charts = { CHART_DRAWINGS: JSON.stringify(drawings()), RAFT_OVERVIEW };
+  const script = await bundleOf(build, `${PAGE}/main.tsx`, charts);
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
   const page = pageOf([PAGE], script, drawing);
   const [start, end] = page.split('/*DRAWING*/');
   writeFileSync('dist/inspect-page.json', JSON.stringify({ start, drawing, end }));
   await buildPlayPage(build);
-  const own = await bundleOf(build, `${CONSOLE}/main.tsx`, { CHART_DRAWINGS: JSON.stringify(drawings()) });
+  const own = await bundleOf(build, `${CONSOLE}/main.tsx`, charts);
   // Nodes send this file as it is.
   writeFileSync('dist/console.html.gz', gzipSync(pageOf([PAGE, CONSOLE], own)));
 }
@@ -33,7 +35,7 @@ async function buildPlayPage(build) {
     .sort()
     .map((name) => `${RAFT}/${name}`);
   const define = {
-    RAFT_OVERVIEW: JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8')),
+    RAFT_OVERVIEW,
     RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readFileSync(file, 'utf8')]))),
   };
   // The page is also published without the package.

@@ -102,10 +102,11 @@ const NO_ENTRIES: readonly Entry[] = [];
 function electionTimeoutFor(context: RaftContext, event: LeaderMessage): ElectionTimeout {
   const { leader, electionTimeout, term } = context;
   invariant(event.term === term, 'a follower gets messages of its own term only', () => event.term);
-  invariant(leader === null || leader === event.from, 'a term has one leader', () => ({
-    leader,
-    and: event.from,
-  }));
+  invariant(
+    leader === null || leader === event.from,
+    'a term has one leader',
+    () => `${context.settings.id} hears both ${leader} and ${event.from} as the leader of term ${term}`,
+  );
   return leader === event.from ? electionTimeout : drawElectionTimeout(context, electionTimeout.random);
 }
 

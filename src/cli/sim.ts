@@ -23,6 +23,8 @@ import {
   type Task,
   type Writes,
 } from '../testing/simulator/task.ts';
+import type { Diagnosis, TraceSink } from '../trace/format.ts';
+import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
 import { counted, formatNumber } from '../util/format.ts';
@@ -65,14 +67,15 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   checkNames(options);
   const observers = await watch(given, options);
   if (!given.json) print(describeOptions(options));
+  const diagnoser = createDiagnoser(options);
   const run = runTask(taskOf(given, options), {
     observe: print,
-    records: observers?.sink,
+    records: withDiagnosis(observers, diagnoser),
     logsMessages: given.report !== null,
   });
   for (const line of run.outcome.lines) print(line);
-  await report(given, run);
-  followUp(given, options, run.outcome);
+  await report(given, run, diagnoser);
+  followUp(given, options, run.outcome, diagnoser);
   await observers?.linger(process);
   await observers?.close();
   return run.outcome.failure === null ? 0 : 1;
@@ -148,7 +151,12 @@ async function conclude(
   if (result === null) {
     const failure = 'its process ended before the run was over; if memory ran out, try a smaller --jobs';
     const about = { valid: false, failure, options, replay: replayCommand(options) };
-    const lines = given.json ? [JSON.stringify(about)] : linesAboutFailure(options, failure, given.isStock);
+    const lines = given.json
+      ? [JSON.stringify(about)]
+      : [
+          describeOptions(options),
+          ...linesAboutFailure(options, { summary: [failure], steps: [] }, given.isStock),
+        ];
     for (const line of lines) print(line);
     if (isWatched) warn('there is no trace and no report, because the process of this run died');
     return false;
@@ -157,18 +165,47 @@ async function conclude(
     for (const line of result.lines) print(line);
     throw noVerdict(options, result.error);
   }
-  const isSame = isWatched ? await watchAgain(given, options, result.outcome) : true;
-  followUp(given, options, result.outcome);
+  const diagnoser = createDiagnoser(options);
+  const isSame = isWatched ? await watchAgain(given, options, result.outcome, diagnoser) : true;
+  followUp(given, options, result.outcome, diagnoser);
   return isSame && result.outcome.failure === null;
 }
 
-/** After a failure, prints the link that replays it, and its explanation if that is requested. */
-function followUp(given: SimArguments, options: SimulationOptions, { failure }: Outcome): void {
+/** Diagnoses the failure of one run. The trace, the report and the terminal share one replay. */
+type Diagnoser = (failure: string) => Diagnosis;
+
+function createDiagnoser(options: SimulationOptions): Diagnoser {
+  let diagnosis: Diagnosis | undefined;
+  return (failure) => {
+    diagnosis ??= diagnose(options, failure);
+    return diagnosis;
+  };
+}
+
+/** The sink of the observers, which adds the diagnosis to the verdict of a failed run. */
+function withDiagnosis(observers: Observers | null, diagnoser: Diagnoser): TraceSink | undefined {
+  if (observers === null) return undefined;
+  return (record) => {
+    const isFailure = record.kind === 'verdict' && record.verdict === 'illegal';
+    return observers.sink(isFailure ? { ...record, diagnosis: diagnoser(record.text) } : record);
+  };
+}
+
+/** After a failure, prints its diagnosis, the link that replays it, and its explanation if that is requested. */
+function followUp(
+  given: SimArguments,
+  options: SimulationOptions,
+  { failure }: Outcome,
+  diagnoser: Diagnoser,
+): void {
   if (failure === null) {
     if (given.explain) warn('no run has failed, so there is nothing to explain');
     return;
   }
-  if (!given.json) printLink(options);
+  if (!given.json) {
+    for (const line of linesAboutFailure(options, diagnoser(failure), given.isStock)) print(line);
+    printLink(options);
+  }
   if (!given.explain) return;
   const work = explain(options);
   let step = work.next();
@@ -207,14 +244,15 @@ async function watchAgain(
   given: SimArguments,
   options: SimulationOptions,
   outcome: Outcome,
+  diagnoser: Diagnoser,
 ): Promise<boolean> {
   const observers = await watch(given, options);
   const run = runTask(
     { ...taskOf(given, options), wanted: NOTHING },
-    { records: observers?.sink, logsMessages: given.report !== null },
+    { records: withDiagnosis(observers, diagnoser), logsMessages: given.report !== null },
   );
   await observers?.close();
-  await report(given, run);
+  await report(given, run, diagnoser);
   const isSame = run.outcome.traceHash === outcome.traceHash && run.outcome.failure === outcome.failure;
   if (!isSame)
     warn(`seed ${options.seed} gave a different run the second time; this is a bug in the simulator`);
@@ -223,9 +261,13 @@ async function watchAgain(
 
 const NOTHING = { verbose: false, tail: false, json: false, result: false };
 
-async function report({ report, json }: SimArguments, { source }: Run): Promise<void> {
+async function report(
+  { report, json }: SimArguments,
+  { source, outcome: { failure } }: Run,
+  diagnoser: Diagnoser,
+): Promise<void> {
   if (report === null) return;
-  await writeReport(report, [source()]);
+  await writeReport(report, [failure === null ? source() : { ...source(), diagnosis: diagnoser(failure) }]);
   if (!json) print(`report: ${report}`);
 }
 

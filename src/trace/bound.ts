@@ -1,4 +1,5 @@
 import type { Json } from '../../machines/json.ts';
+import { firstIndexOfTerm, type Log, termAt } from '../../machines/raft/log.ts';
 import { truncated } from '../util/format.ts';
 
 /**
@@ -22,7 +23,7 @@ type Budget = { left: number };
 
 /**
  * A value as JSON, with at most 200 values of at most 200 characters. Values that JSON does not have become texts:
- * `12n`, `TypeError: …`, `actor x:3`. A log is recorded as its length and its last entries.
+ * `12n`, `TypeError: …`, `actor x:3`. A log is recorded as a `TracedLog`.
  */
 export function bounded(value: unknown): Json {
   return tell(value, { left: MAX_VALUES }, 0);
@@ -97,19 +98,31 @@ function listOf(list: readonly unknown[], inner: (item: unknown) => Json): Json 
   return items;
 }
 
-type LogLike = {
-  readonly base: { readonly index: number };
-  readonly entries: readonly unknown[];
+/** A Raft log in a trace. */
+export type TracedLog = {
+  /** The index of its last entry. */
   readonly length: number;
+  /** Its latest terms, oldest first, each with the index of its first entry that is not compacted. */
+  readonly terms: readonly (readonly [index: number, term: number])[];
+  readonly last: readonly Json[];
 };
 
 /** A log shares its array with others (machines/raft/log.ts). Entries beyond its `length` do not belong to it. */
-function isLog(value: object): value is LogLike {
-  const { base, entries, length } = value as Partial<LogLike>;
-  return typeof base?.index === 'number' && Array.isArray(entries) && typeof length === 'number';
+function isLog(value: object): value is Log {
+  const { base, entries, length } = value as Partial<Log>;
+  if (typeof base?.index !== 'number' || !Array.isArray(entries) || typeof length !== 'number') return false;
+  return length === base.index || typeof entries[length - base.index - 1]?.term === 'number';
 }
 
-function logOf({ base, entries, length }: LogLike, inner: (item: unknown) => Json): Json {
+function logOf(log: Log, inner: (item: unknown) => Json): TracedLog {
+  const { base, entries, length } = log;
+  const terms: [number, number][] = [];
+  for (let end = length; end > base.index && terms.length < MAX_ITEMS; ) {
+    const term = termAt(log, end);
+    const first = firstIndexOfTerm(log, term);
+    terms.unshift([first, term]);
+    end = first - 1;
+  }
   const own = length - base.index;
-  return { length, last: entries.slice(Math.max(0, own - MAX_ENTRIES), own).map(inner) };
+  return { length, terms, last: entries.slice(Math.max(0, own - MAX_ENTRIES), own).map(inner) };
 }

@@ -7,7 +7,7 @@ import type { Json } from '../../machines/json.ts';
 
 export const TRACE_FORMAT = 'actorum-trace';
 /** Increases when older readers would misunderstand the format. */
-export const TRACE_VERSION = 1;
+export const TRACE_VERSION = 2;
 
 export type TraceHeader = {
   readonly format: typeof TRACE_FORMAT;
@@ -143,6 +143,22 @@ export type VerdictRecord = {
    * were lost.
    */
   readonly lostWrites?: number;
+  /** Only for a failed simulation. */
+  readonly diagnosis?: Diagnosis;
+};
+
+/** A failure in a few sentences. The terminal, the report and the live view all show it. */
+export type Diagnosis = {
+  /** The property that is broken, and then how it is broken. */
+  readonly summary: readonly string[];
+  /** The nodes involved. */
+  readonly nodes: readonly string[];
+  /** The index of the log entry in dispute, if there is one. */
+  readonly index: number | null;
+  /** The time at which the property was broken. */
+  readonly t: number;
+  /** The steps that led there, oldest first. */
+  readonly steps: readonly { readonly t: number; readonly text: string }[];
 };
 
 /** Records are missing here, because the reader of the trace was too slow. */

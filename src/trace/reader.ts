@@ -42,6 +42,13 @@ const isNumber = (value: unknown) => typeof value === 'number';
 const isTexts = (value: unknown) => Array.isArray(value) && value.every(isText);
 const isTyped = (value: unknown) => isFields(value) && isText(value.type);
 const isOptional = (value: unknown) => value === undefined || isFields(value);
+const isStep = (value: unknown) => isFields(value) && isNumber(value.t) && isText(value.text);
+
+function isDiagnosis(value: unknown): boolean {
+  if (!isFields(value)) return false;
+  const { summary, nodes, t, steps } = value;
+  return isTexts(summary) && isTexts(nodes) && isNumber(t) && Array.isArray(steps) && steps.every(isStep);
+}
 
 /** The checked fields of each kind of record. */
 const CHECKS = new Map<unknown, { readonly [field: string]: (value: unknown) => boolean }>([
@@ -63,6 +70,9 @@ const CHECKS = new Map<unknown, { readonly [field: string]: (value: unknown) => 
   ['fault', { fault: isText, text: isText }],
   ['cluster', { nodes: isTexts }],
   ['chart', { chart: isText, definition: isText }],
-  ['verdict', { verdict: isText, text: isText }],
+  [
+    'verdict',
+    { verdict: isText, text: isText, diagnosis: (value) => value === undefined || isDiagnosis(value) },
+  ],
   ['dropped', { count: isNumber }],
 ]);

@@ -116,10 +116,14 @@ export class Tracer {
     return this.#nextId - 1;
   }
 
-  /** Rounded to microseconds. Virtual times are sums of fractions, whose further digits mean nothing. */
   #t(): number {
-    return Math.round(this.#nowMs() * 1000) / 1000;
+    return roundTime(this.#nowMs());
   }
+}
+
+/** Rounds milliseconds to microseconds. Virtual times are sums of fractions, whose further digits mean nothing. */
+export function roundTime(ms: number): number {
+  return Math.round(ms * 1000) / 1000;
 }
 
 function boundedBody(body: Typed): StepRecord['event'] {

@@ -10,7 +10,7 @@ export type World = {
   cut: readonly (readonly [string, string])[];
   /** The definitions of charts that are not ours, by their ids. */
   charts: { readonly [chart: string]: string };
-  verdict: Pick<VerdictRecord, 'verdict' | 'text' | 'lostWrites'> | null;
+  verdict: Pick<VerdictRecord, 'verdict' | 'text' | 'lostWrites' | 'diagnosis'> | null;
 };
 
 export type NodeView = {
@@ -20,6 +20,8 @@ export type NodeView = {
   readonly paused: boolean;
   /** The node sends messages, but records no steps: it is not one of our programs. */
   readonly isOpaque?: true;
+  /** The context of its raft chart just before its latest crash. */
+  readonly crashedRaft?: ActorView['context'] | undefined;
   /** Ordered by their latest record, the oldest first. */
   readonly actors: Map<string, ActorView>;
 };
@@ -123,7 +125,9 @@ function applyFault(world: World, { fault, nodes = [], cut = [], text }: FaultRe
       return;
     case 'crash':
       for (const name of nodes) {
-        world.nodes.set(name, { up: false, reason: text, paused: false, actors: new Map() });
+        const node = nodeIn(world, name);
+        const crashedRaft = node.actors.get('raft')?.context ?? node.crashedRaft;
+        world.nodes.set(name, { up: false, reason: text, paused: false, crashedRaft, actors: new Map() });
       }
       return;
     case 'restart':

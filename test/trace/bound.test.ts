@@ -58,11 +58,22 @@ describe('bounded', () => {
     expect(JSON.stringify(bounded(grow(3))).length).toBeLessThan(MAX_CHARACTERS);
   });
 
-  it('shows the length and the last entries of a log, without entries that only other versions of the log have', () => {
+  it('shows the length, the terms and the last entries of a log, without entries that only other versions of the log have', () => {
     const entry = (term: number) => ({ term, op: null, origin: null, number: 0, bytes: 64 });
     const longer = append(emptyLog(), [1, 1, 1, 2, 2, 9].map(entry));
-    expect(bounded(keepThrough(longer, 5))).toEqual({ length: 5, last: [1, 2, 2].map(entry) });
-    expect(bounded(compact(keepThrough(longer, 5), 3))).toEqual({ length: 5, last: [2, 2].map(entry) });
+    expect(bounded(keepThrough(longer, 5))).toEqual({
+      length: 5,
+      terms: [
+        [1, 1],
+        [4, 2],
+      ],
+      last: [1, 2, 2].map(entry),
+    });
+    expect(bounded(compact(keepThrough(longer, 5), 3))).toEqual({
+      length: 5,
+      terms: [[4, 2]],
+      last: [2, 2].map(entry),
+    });
   });
 
   it('keeps a field that is called __proto__', () => {

@@ -99,7 +99,7 @@ describe('the reader', () => {
     ['', 'is not a trace: its first line has no "format":"actorum-trace"'],
     ['{"format":"other"}', 'is not a trace: its first line has no "format":"actorum-trace"'],
     ['not json', 'is not a trace: its first line has no "format":"actorum-trace"'],
-    [JSON.stringify({ ...HEADER, version: 2 }), 'is a trace of version 2; this program reads version 1'],
+    [JSON.stringify({ ...HEADER, version: 1 }), 'is a trace of version 1; this program reads version 2'],
     [
       JSON.stringify({ ...HEADER, nodes: 'n1' }),
       'has a damaged header: "ran" must be a string, "nodes" and "charts" lists of strings',

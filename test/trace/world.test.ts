@@ -59,6 +59,7 @@ describe('the state of a traced cluster', () => {
     expect(world.nodes.get('n1')).toEqual({
       up: false,
       reason: 'the power is gone',
+      crashedRaft: {},
       paused: false,
       actors: new Map(),
     });

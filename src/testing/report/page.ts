@@ -1,5 +1,5 @@
 import { group, sum } from 'd3-array';
-import { counted, formatMs, formatNumber } from '../../util/format.ts';
+import { counted, formatMs, formatNumber, formatSeconds } from '../../util/format.ts';
 import { dataElement, htmlDocument } from '../../util/html/document.ts';
 import { escaped, legend } from '../../util/html/markup.ts';
 import type { Contradiction } from '../histories/index.ts';
@@ -97,13 +97,15 @@ function article(run: ReportedRun, isOnly: boolean): string {
   const headline = headlineOf(run);
   const heading = { ...headline, text: `Mode ${source.mode}: ${headline.text}` };
   const messages = lamportFigure(source, data.faults);
-  const isWrong = source.verdict.valid === false;
+  const steps = stepsToFailure(source);
+  // Without such steps, the messages are the best account of a failure.
+  const beginsWithMessages = source.verdict.valid === false && steps === '';
   return `<article class="run">
 ${isOnly ? '' : verdictMarkup(heading, run, 2)}
 ${failuresOfNodes(source)}${isOnly || source.mode !== 'lww' ? contradictions(source) : ''}
-${isWrong ? messages : ''}
+${beginsWithMessages ? messages : steps}
 ${overTime(run)}
-${isWrong ? '' : messages}
+${beginsWithMessages ? '' : messages}
 ${faultTable(data)}
 ${dataElement('class="run-data"', packed(data))}
 </article>`;
@@ -196,6 +198,13 @@ function failuresOfNodes({ verdict }: RunSource): string {
     .slice(0, SHOWN_ANOMALIES)
     .map(({ text }) => `<pre${/\S {2}\S/.test(text) ? ' class="table"' : ''}>${escaped(text)}</pre>`);
   return `<section class="evidence" aria-label="What went wrong"><h2>What went wrong</h2>${texts.join('')}</section>`;
+}
+
+function stepsToFailure({ diagnosis, command }: RunSource): string {
+  if (diagnosis === undefined || diagnosis.steps.length === 0) return '';
+  const items = diagnosis.steps.map(({ t, text }) => `<li>At ${formatSeconds(t, 3)}: ${escaped(text)}</li>`);
+  return `<section class="evidence"><h2>The steps that led there</h2><ol>${items.join('')}</ol>
+<p>Replay the run with <code>${escaped(command)}</code></p></section>`;
 }
 
 function contradictions(source: RunSource): string {

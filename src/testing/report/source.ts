@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../../trace/format.ts';
 import type { MessageLog } from '../../util/message-log.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
@@ -36,6 +37,8 @@ export type RunSource = {
   /** The requested faults that did not begin and end under load, such as `no kill ended under load`. */
   readonly notExercised?: readonly string[];
   readonly verdict: Verdict;
+  /** Only for a failed simulation. */
+  readonly diagnosis?: Diagnosis;
 };
 
 /** A node became the leader of a term. */

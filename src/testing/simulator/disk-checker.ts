@@ -159,12 +159,11 @@ export class DiskChecker {
   sends(dest: string, body: Body): void {
     const { term, votedFor, log } = this.#durable;
     const promised = (holds: boolean) =>
-      invariant(holds, 'a node sends a promise only after it is durable', () => ({
-        node: this.#node,
-        dest,
-        promise: body,
-        durable: { term, votedFor, base: log.base, lastIndex: lastIndex(log) },
-      }));
+      invariant(holds, 'a node sends a promise only after it is durable', () => {
+        const vote = votedFor === null ? 'no vote' : `a vote for ${votedFor}`;
+        const entry = typeof body.index === 'number' ? ` for entry #${body.index}` : '';
+        return `${this.#node} sends ${dest} its ${body.type}${entry} in term ${body.term}, while its disk has term ${term}, ${vote} and a log up to index ${lastIndex(log)}`;
+      });
     // A node that forgot its term could vote twice in it, or lead it twice. A forwarded request and its refusal only
     // contain the term of the leader that they are for.
     const isForLeader = ['forward.request', 'forward.refusal', 'admin.request'].includes(String(body.type));

@@ -7,6 +7,7 @@ import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import type { WorkloadHandler } from '../../replica/handler.ts';
+import { inWords } from '../../util/usage.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
@@ -147,10 +148,11 @@ export class Invariants {
   #checkLeader(name: string, { term, log, membership }: RaftContext): void {
     this.checks += 1;
     const other = this.#leaders.get(term);
-    invariant(other === undefined || other === name, 'Election Safety: at most one leader a term', () => ({
-      term,
-      leaders: [other, name],
-    }));
+    invariant(
+      other === undefined || other === name,
+      'Election Safety: at most one leader a term',
+      () => `${other} and ${name} were both elected in term ${term}`,
+    );
     this.#leaders.set(term, name);
     if (isSoleVoter(membership, name)) this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
     // Entries below the base were committed when they were compacted; that is checked where the base changes.
@@ -161,7 +163,8 @@ export class Invariants {
       invariant(
         has || committed.term > term,
         'Leader Completeness: a leader has every committed entry',
-        () => ({ leader: name, term, index, committed }),
+        () =>
+          `${name} leads term ${term} without entry #${index} of term ${committed.term}, which ${this.#firstBy[index - 1]} has applied`,
       );
     }
   }
@@ -194,7 +197,8 @@ export class Invariants {
       invariant(
         isSame(seen.entry, entry) && seen.prevTerm === prevTerm,
         'Log Matching: equal index and term mean equal logs up to there',
-        () => ({ node: name, index, entry, prevTerm, elsewhere: seen }),
+        () =>
+          `${inWords([...seen.nodes], 'and')} have had entry #${index} of term ${entry.term}, but at ${name} ${seen.prevTerm === prevTerm ? 'it holds another operation' : `it follows term ${prevTerm} instead of ${seen.prevTerm}`}`,
       );
     }
   }
@@ -235,7 +239,8 @@ export class Invariants {
     invariant(
       isSame(committed, entry),
       'State Machine Safety: no two nodes apply different entries at one index',
-      () => ({ index, [this.#firstBy[index - 1] as string]: committed, [name]: entry }),
+      () =>
+        `${this.#firstBy[index - 1]} has applied entry #${index} of term ${committed.term}, and ${name} applies another one of term ${entry.term}`,
     );
   }
 }

@@ -1,5 +1,6 @@
 import { hasLog } from '../../../machines/workloads.ts';
-import { counted, formatMs, formatNumber, formatPairs } from '../../util/format.ts';
+import type { Diagnosis } from '../../trace/format.ts';
+import { counted, formatMs, formatNumber, formatPairs, formatSeconds } from '../../util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
 import { headlineText } from '../workloads/workload.ts';
@@ -60,13 +61,10 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
   ]).join('\n');
 }
 
-/** How many lines of the trace are printed above a failure. */
-const TAIL_LINES = 100;
-
 /** What is printed about a run, besides the lines of `--verbose`. */
 export type Wanted = {
   readonly verbose: boolean;
-  /** The last lines of the trace, also after a success. */
+  /** The last lines of the trace. */
   readonly tail: boolean;
   /** One line of JSON, and nothing else. */
   readonly json: boolean;
@@ -74,8 +72,8 @@ export type Wanted = {
   readonly result: boolean;
 };
 
-/** The lines about a finished run. */
-export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): readonly string[] {
+/** The lines about a finished run. After a failure, `linesAboutFailure` must follow them. */
+export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
   const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
@@ -88,22 +86,30 @@ export function linesAbout(run: RunResult, wanted: Wanted, isStock: boolean): re
       ...(wanted.result ? [describeResult(run), ...headlines] : []),
     ];
   }
-  const details = [describeResult(run), ...verdict.anomalies.map(({ text }) => text)];
-  // For the user's machines, the anomaly lists the events that matter.
-  const isTold = options.actors !== undefined && verdict.anomalies.length > 0;
-  const tail = wanted.tail ? run.traceTail() : isTold ? [] : run.traceTail().slice(-TAIL_LINES);
-  return [...tail, ...linesAboutFailure(options, failure, isStock, details)];
+  // The diagnosis tells a contradiction in a few steps. Other anomalies, such as those of actors, list their own events.
+  const anomalies = wanted.verbose || verdict.contradictions.length === 0 ? verdict.anomalies : [];
+  return [
+    ...(wanted.tail ? run.traceTail() : []),
+    ...(wanted.result ? [] : [describeOptions(options)]),
+    describeResult(run),
+    ...anomalies.map(({ text }) => text),
+  ];
 }
 
-/** @param details what is known about the run besides its failure */
+/** What has failed, the steps that led there, and the command that replays the run. */
 export function linesAboutFailure(
   options: SimulationOptions,
-  failure: string,
+  { summary, steps }: Pick<Diagnosis, 'summary' | 'steps'>,
   isStock: boolean,
-  details: readonly string[] = [],
 ): readonly string[] {
-  const replay = `replay: ${replayCommand(options)}${isStock ? ' --no-accelerate' : ''}`;
-  return [describeOptions(options), ...details, `FAILED: ${failure}`, replay];
+  const lines = steps.map(({ t, text }) => `${formatSeconds(t, 3).padStart(10)}  ${text}`);
+  return [
+    '',
+    `FAILED: ${summary.join('\n')}`,
+    ...(steps.length === 0 ? [] : ['', 'The steps that led there:', ...lines]),
+    '',
+    `replay: ${replayCommand(options)}${isStock ? ' --no-accelerate' : ''}`,
+  ];
 }
 
 /** The data of the run for the report. */
@@ -139,10 +145,9 @@ export function sourceOf(result: RunResult): RunSource {
             ...verdict,
             valid: false,
             headlines: [
-              ...verdict.headlines,
+              ...verdict.headlines.filter(({ kind }) => kind === 'bad'),
               { kind: 'bad', mark: 'FAILED', text: failure.replace(/\.$/, '') },
             ],
-            anomalies: [{ type: 'invariant', text: failure }, ...verdict.anomalies],
           },
   };
 }

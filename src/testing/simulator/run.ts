@@ -1,10 +1,11 @@
 import { InvariantViolation } from '../../../machines/assert.ts';
 import { hasLog } from '../../../machines/operations.ts';
+import { isFields } from '../../protocol/values.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { formatSeconds } from '../../util/format.ts';
+import { formatSeconds, shortened } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
@@ -68,6 +69,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** The current period; null when the run is over. */
   #period: Period | null = until(0);
   #failure: string | null = null;
+  /** The node whose code has thrown. */
+  #failedNode: string | null = null;
   readonly #moveRunner: MoveRunner;
 
   constructor(
@@ -139,7 +142,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
         else this.#period = this.#phases.next().value ?? null;
       }
     } catch (error) {
-      this.#failure = failureOf(error);
+      this.#failure = failureOf(error, this.#failedNode);
       this.#period = null;
     }
   }
@@ -179,6 +182,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.#trace.step(this.schedule.nowMs, name, step.actor, step.event.type);
     this.#tracer?.step(name, step);
     this.#coverage.step(step, () => this.cluster.faults.open);
+  }
+
+  onError({ name }: SimulatedHost): void {
+    this.#failedNode ??= name;
   }
 
   onElection({ name }: SimulatedHost, term: number): void {
@@ -271,8 +278,24 @@ function workloadOf({ workload, mode }: SimulationOptions): Workload {
 }
 
 /** Why a simulation ended early: the invariant that does not hold, or an error in the program. */
-function failureOf(error: unknown): string {
-  if (error instanceof InvariantViolation) return `an invariant does not hold: ${error.message}`;
+function failureOf(error: unknown, node: string | null): string {
+  if (error instanceof InvariantViolation)
+    return `an invariant does not hold: ${describeViolation(error, node)}`;
   if (error instanceof Unavailable) return error.message;
   return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
+}
+
+/** The most characters for one value in the description of a violation. */
+const LONGEST_VALUE = 200;
+
+/** The rule, and in a second sentence how it is broken. */
+function describeViolation({ rule, evidence }: InvariantViolation, node: string | null): string {
+  if (typeof evidence === 'string') return `${rule}. ${evidence}`;
+  if (evidence === undefined) return node === null ? rule : `${rule}. It is broken at ${node}`;
+  const textOf = (value: unknown) =>
+    shortened(typeof value === 'string' ? value : String(JSON.stringify(value)), LONGEST_VALUE);
+  const values = isFields(evidence)
+    ? Object.entries(evidence).map(([name, value]) => `${name} = ${textOf(value)}`)
+    : [textOf(evidence)];
+  return `${rule}. It is broken${node === null ? '' : ` at ${node}`} with ${values.join(', ')}`;
 }

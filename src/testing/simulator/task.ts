@@ -85,7 +85,7 @@ export function runTask(
   return {
     outcome: {
       failure,
-      lines: [...lines, ...linesAbout(result, wanted, isStock)],
+      lines: [...lines, ...linesAbout(result, wanted)],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],
       traceHash,

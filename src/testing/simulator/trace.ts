@@ -77,7 +77,7 @@ type Kept =
 
 /**
  * The trace of a run, line by line. A digest of all lines shows whether two runs were the same. The last lines are
- * kept, to be printed after a failure.
+ * kept for `--tail`.
  */
 export class Trace {
   readonly #keep: number;

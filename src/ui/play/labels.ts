@@ -48,5 +48,5 @@ export function historyText(event: HistoryEvent, details: string): string {
 
 /** The property that a failure names, without the data of this run. */
 export function propertyOf(failure: string): string {
-  return failure.replace('an invariant does not hold: ', '').replace(/: [[{"].*/s, '');
+  return failure.replace('an invariant does not hold: ', '').replace(/\. .*/s, '');
 }

@@ -19,6 +19,9 @@ export type Note = {
   /** Only for a transition. */
   readonly node?: string;
   readonly rule?: Rule;
+  readonly term?: number;
+  /** Only for the beginning of a fault: its position among the bands of the run. */
+  readonly band?: number;
 };
 
 /** What was seen of the raft chart of a node since the node started. */
@@ -139,7 +142,8 @@ export class Session {
     if (step.before === null)
       this.seen.set(node, { timers: new Map(), change: step, latest: null, commitIndex: 0 });
     const seen = this.seen.get(node) as Seen;
-    seen.commitIndex = (step.snapshot as { readonly context: RaftContext }).context.commitIndex;
+    const { term, commitIndex } = (step.snapshot as { readonly context: RaftContext }).context;
+    seen.commitIndex = commitIndex;
     for (const effect of step.effects as readonly RaftEffect[]) {
       if (effect.type === 'timer.set')
         seen.timers.set(effect.timer, { setMs: atMs, dueMs: atMs + effect.ms });
@@ -149,7 +153,7 @@ export class Session {
     if (step.event.type === 'turn.ended' && step.effects.length === 0) return;
     for (const { rule, text, isRoutine } of reasonsOf(node, step)) {
       if (isRoutine && rule.event === 'turn.ended') continue;
-      seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule });
+      seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule, term });
       if (isRoutine) continue;
       this.notes.push(seen.latest());
       if (stateOf(step.before) !== stateOf(step.snapshot)) seen.change = { ...step, note: seen.latest() };
@@ -163,9 +167,10 @@ export class Session {
       const isFault = event.process === 'nemesis';
       const band = cluster.faults.bands[this.#notedFaults];
       const begins = isFault && band?.fault === event.f;
-      if (begins) this.#notedFaults += 1;
       const text = historyText(event, begins ? band.text : '');
-      this.notes.push({ atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' });
+      const note: Note = { atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' };
+      this.notes.push(begins ? { ...note, band: this.#notedFaults } : note);
+      if (begins) this.#notedFaults += 1;
       if (isFault) this.#noteLeader();
     }
     this.#notedEvents = clients.recorder.events.length;

@@ -67,7 +67,7 @@ describe('the invariants of a simulation', () => {
     const invariants = new Invariants();
     invariants.check('n1', leader(3, []));
     invariants.check('n2', leader(4, []));
-    expect(() => invariants.check('n3', leader(3, []))).toThrow(/Election Safety.*"n1","n3"/);
+    expect(() => invariants.check('n3', leader(3, []))).toThrow(/Election Safety.*n1 and n3/);
   });
 
   it('see two entries at one index and term', () => {

@@ -107,7 +107,7 @@ describe('actorum sim --jobs', () => {
     );
     expect(code).toBe(1);
     expect(printed).toMatch(
-      new RegExp(`^replay: .*\\nreport: ${page}\\nwatch: file:.*#.*seed=29.*\\n$`, 'm'),
+      new RegExp(`^report: ${page}\\n[^]*^replay: .*\\nwatch: file:.*#.*seed=29.*\\n$`, 'm'),
     );
     expect(readFileSync(page, 'utf8')).toContain('--seed 29 ');
     const alone = join(folder, 'alone.jsonl');

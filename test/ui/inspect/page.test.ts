@@ -5,9 +5,13 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { inspectCommand } from '../../../src/cli/inspect.ts';
+import { simCommand } from '../../../src/cli/sim.ts';
 import { openLiveView } from '../../../src/ui/inspect/index.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
+import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
+import { PLANTED } from '../play/planted.ts';
 import { HEADER, RECORDS } from './run.ts';
 
 const ACTORUM = fileURLToPath(new URL('../../../dist/actorum.js', import.meta.url));
@@ -319,6 +323,28 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await page.close();
     },
   );
+
+  it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
+    const { bug, link, property, step } = PLANTED[0];
+    const options = [...link.split('&').map((pair) => `--${pair}`), '--bug', bug];
+    await runCommand(simCommand, [...options, '--trace', 'failed.jsonl', '--report', 'report.html'], folder);
+    expect(readFileSync(join(folder, 'report.html'), 'utf8')).toMatch(step);
+    await runCommand(inspectCommand, ['failed.jsonl', '--out', 'failed.html'], folder);
+
+    const page = await browser.newPage({ viewport: { width: 400, height: 850 } });
+    await page.goto(pathToFileURL(join(folder, 'failed.html')).href);
+    await page.waitForSelector('.logs .conflict');
+    expect(await page.textContent('.failure')).toContain(property);
+    expect(await page.textContent('.notes')).toMatch(step);
+    expect(new Set(await page.locator('.logs .conflict').allTextContents())).toEqual(new Set(['t1', 't2']));
+    const leader = await page.locator('.overview [data-state="raft.leader"].active').boundingBox();
+    expect(leader && leader.y + leader.height).toBeLessThan(850);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
+
+    await page.locator('.notes button').first().click();
+    await page.waitForSelector('.logs .conflict', { state: 'detached' });
+    await page.close();
+  });
 
   it.runIf(SOAK)('fits on a phone, and a touch on the timeline moves through the run', async () => {
     const page = await browser.newPage({ viewport: { width: 400, height: 850 }, hasTouch: true });

@@ -4,6 +4,7 @@ import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
+import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
@@ -18,6 +19,26 @@ it.each(PLANTED)('the run fails with $bug, and only with it', ({ bug, link, prop
   expect(failureOf(link)).toBeNull();
   expect(failureOf(`${link}&bug=${bug}`)).toContain(property);
 });
+
+it.each(PLANTED)(
+  'sim tells the failure of $bug in a few sentences',
+  async ({ bug, link, property, step }) => {
+    const { status, stdout } = await runCommand(simCommand, [
+      ...link.split('&').map((pair) => `--${pair}`),
+      '--bug',
+      bug,
+    ]);
+    expect(status).toBe(1);
+    expect(stdout).toMatch(new RegExp(`^FAILED: .*${property}.*\\n.*\\bn\\d\\b`, 'm'));
+    const steps = [...stdout.matchAll(/^ +([\d.]+) s {2}(.*)/gm)].map(
+      ([, seconds, text]) => `${Math.round(Number(seconds) * 1000)} ${text}`,
+    );
+    expect(steps).toContainEqual(expect.stringMatching(step));
+    expect(stdout).toMatch(/^replay: npx actorum sim /m);
+    expect(stdout).not.toContain('{"');
+    expect(stdout.split('\n').length).toBeLessThan(35);
+  },
+);
 
 // In the gate, page.test.ts explains the third bug.
 it.runIf(SOAK).each(PLANTED.slice(0, 3))(

@@ -1,7 +1,7 @@
 import type { NodeView, World } from '../../../trace/world.ts';
 import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
-import { statusesOf } from './node-status.ts';
+import { entriesOf, logOf, statusesOf } from './node-status.ts';
 import { familyOf } from './picture.ts';
 import { Client, Link, MAX_BOXES, MAX_LABELS, Member, Message, ringOf } from './ring.tsx';
 
@@ -49,14 +49,11 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
   );
 }
 
-/** The end of a log. A trace does not have all entries, so each box shows the last digits of its index. */
+/** The terms of the last entries of a log. */
 function boxesOf(node: NodeView | undefined) {
-  const { log, commitIndex } = node?.actors.get('raft')?.context ?? {};
-  const last = (log as { readonly length?: number } | undefined)?.length ?? 0;
-  return Array.from({ length: Math.min(last, MAX_BOXES) }, (_, back) => last - back)
-    .reverse()
-    .map((index) => ({
-      text: index < 100 ? `#${index}` : `…${String(index).slice(-2)}`,
-      isCommitted: index <= Number(commitIndex),
-    }));
+  const first = (logOf(node)?.length ?? 0) - MAX_BOXES + 1;
+  return entriesOf(node, first, MAX_BOXES).map(({ term, isCommitted }) => ({
+    text: `t${term}`,
+    isCommitted,
+  }));
 }

@@ -41,6 +41,7 @@ export function Bar({ recording, open }: BarProps) {
           />
         </label>
       </header>
+      <Failure recording={recording} />
       {notes.length === 0 ? null : (
         <div class="notices" role="status">
           {notes.map((text) => (
@@ -52,10 +53,27 @@ export function Bar({ recording, open }: BarProps) {
   );
 }
 
+/** The broken property of a failed simulation, and the command that replays it. */
+function Failure({ recording: { world, header } }: Pick<BarProps, 'recording'>) {
+  const [property, ...details] = world.verdict?.diagnosis?.summary ?? [];
+  if (property === undefined) return null;
+  return (
+    <section class="failure">
+      <h2>{property.replace(/^an /, 'An ')}</h2>
+      <p>
+        {details.join(' ')}{' '}
+        <span class="quiet">
+          Replay: <code>{header?.command}</code>
+        </span>
+      </p>
+    </section>
+  );
+}
+
 /** The verdict on the whole run, whatever the current moment. Lost writes are red even if the mode allows them. */
 function Verdict({ recording }: Pick<BarProps, 'recording'>) {
   const { verdict } = recording.world;
-  if (verdict === null) return null;
+  if (verdict === null || verdict.diagnosis !== undefined) return null;
   const { text, lostWrites = 0 } = verdict;
   const appearance = lostWrites > 0 ? 'illegal' : verdict.verdict;
   return (

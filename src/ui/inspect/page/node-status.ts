@@ -1,4 +1,5 @@
-import { greatest } from 'd3-array';
+import { greatest, range } from 'd3-array';
+import type { TracedLog } from '../../../trace/bound.ts';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../../trace/world.ts';
 
@@ -63,6 +64,26 @@ export function leaderIn(world: World): string | null {
 export function termOf(node: NodeView | undefined): number | null {
   const term = node?.actors.get('raft')?.context.term;
   return typeof term === 'number' ? term : null;
+}
+
+/** The context of a node's raft chart. For a node that is down, it is the last one before the crash. */
+function raftContextOf(node: NodeView | undefined): ActorView['context'] | undefined {
+  return node?.actors.get('raft')?.context ?? node?.crashedRaft;
+}
+
+export function logOf(node: NodeView | undefined): TracedLog | undefined {
+  const log = raftContextOf(node)?.log as TracedLog | undefined;
+  return Array.isArray(log?.terms) ? log : undefined;
+}
+
+/** Up to `count` entries of a node's log from the index `first`. A trace has their terms, but not their operations. */
+export function entriesOf(node: NodeView | undefined, first: number, count: number) {
+  const { length = 0, terms = [] } = logOf(node) ?? {};
+  const commitIndex = Number(raftContextOf(node)?.commitIndex);
+  return range(first, Math.min(first + count, length + 1)).flatMap((index) => {
+    const [, term] = terms.findLast(([start]) => start <= index) ?? [];
+    return term === undefined ? [] : [{ index, term, text: '', isCommitted: index <= commitIndex }];
+  });
 }
 
 function isCutOff(world: World, name: string): boolean {

@@ -45,8 +45,8 @@ export class Player {
   #wasPlayed = false;
 
   /**
-   * @param openAtMs the time at which a recorded run opens; null for its first election, or for the start of all
-   * nodes
+   * @param openAtMs the time at which a recorded run opens; null for its failure, its first election, or the
+   * start of all nodes
    */
   constructor(recording: Recording, openAtMs: number | null = null) {
     this.#recording = recording;
@@ -171,7 +171,7 @@ export class Player {
     if (this.#isPlaced) return;
     if (recording.isLive) return;
     this.speed = nearest(Math.max(1, this.#recording.endMs - this.#recording.startMs) / WHOLE_RUN_MS);
-    this.#goTo(this.#openAtMs ?? openingMs(recording.picture));
+    this.#goTo(this.#openAtMs ?? recording.world.verdict?.diagnosis?.t ?? openingMs(recording.picture));
   }
 }
 

@@ -4,8 +4,12 @@ import { Chart } from './chart.tsx';
 import { Cluster } from './cluster.tsx';
 import { Controls } from './controls.tsx';
 import { Diagram } from './diagram.tsx';
+import { Evidence } from './evidence.tsx';
 import { Throttled, useMoves } from './frames.tsx';
 import { headlineOf } from './headline.ts';
+import { stateText } from './labels.ts';
+import { logOf } from './node-status.ts';
+import { Overview } from './overview.tsx';
 import { familyOf, type Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
 import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
@@ -22,6 +26,10 @@ export function Stage(props: Props) {
   const { picture } = recording;
   const world = recording.worldAt(player.moment);
   if (recording.header === null) return <Welcome />;
+  const isRaft = [...recording.world.nodes.values()].some((node) => logOf(node) !== undefined);
+  const hasEvidence = isRaft || recording.world.verdict?.diagnosis !== undefined;
+  // There is space for three pictures.
+  const isFull = hasUserCharts(recording) && hasDetails(props);
   return (
     <section class="stage">
       <div class="headline">
@@ -53,6 +61,16 @@ export function Stage(props: Props) {
             {() => <Diagram {...props} />}
           </Throttled>
         ) : null}
+        {isRaft && !hasUserCharts(recording) && !hasDetails(props) ? (
+          <Throttled player={player} class="roles">
+            {() => <Roles {...props} />}
+          </Throttled>
+        ) : null}
+        {hasEvidence && !isFull ? (
+          <Throttled player={player} class="evidence">
+            {() => <Evidence {...props} />}
+          </Throttled>
+        ) : null}
       </div>
       <Legend {...props} />
       <div class="player">
@@ -60,6 +78,22 @@ export function Stage(props: Props) {
         <Timeline {...props} />
       </div>
     </section>
+  );
+}
+
+/** The overview of the raft chart for the chosen node. */
+function Roles(props: Props) {
+  const { world, node } = chosenActor(props, props.recording.worldAt(props.player.moment));
+  const raft = world.nodes.get(node)?.actors.get('raft');
+  const { state = '', from = '', event = '' } = raft ?? {};
+  return (
+    <>
+      <h2>
+        The chart of {node}{' '}
+        <span class="quiet">{raft === undefined ? 'not running' : stateText('raft', state)}</span>
+      </h2>
+      <Overview state={state} from={from} event={event} />
+    </>
   );
 }
 

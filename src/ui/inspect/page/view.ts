@@ -5,7 +5,7 @@ import type { Recording } from './recording.ts';
 
 /** The user's selection. The player has the current time. */
 export type View = {
-  /** The node whose actor is shown in detail; null for the leader. */
+  /** The node whose actor is shown in detail; null for the first node of a failure, or else the leader. */
   readonly node: string | null;
   /** The actor that is shown in detail; null for the node's latest durable actor, or else its main actor. */
   readonly actor: string | null;
@@ -52,7 +52,8 @@ export function hasDetails({ recording, view }: Props): boolean {
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
 export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: World) {
-  const node = view.node ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
+  const [culprit] = recording.world.verdict?.diagnosis?.nodes ?? [];
+  const node = view.node ?? culprit ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
   const own = world.nodes.get(node);
   const name = view.actor ?? latestDurableOf(own) ?? mainActorOf(own)?.[0] ?? '';
   return { world, node, name, actor: own?.actors.get(name) };

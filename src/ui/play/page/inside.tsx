@@ -1,19 +1,12 @@
-import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import type { StateValue } from '../../../trace/format.ts';
-import { activeIds } from '../../../trace/world.ts';
 import { inWords } from '../../../util/usage.ts';
-import { light } from '../../inspect/page/chart.tsx';
+import { COLUMNS, LogGrid } from '../../inspect/page/log-grid.tsx';
+import { Overview } from '../../inspect/page/overview.tsx';
 import { timeText } from '../labels.ts';
 import { entriesOf, valuesOf } from '../node-contents.ts';
 import type { Note, Seen } from '../session.ts';
 import type { Props } from './view.ts';
-
-/** docs/charts/raft-overview.svg, from the build. */
-declare const RAFT_OVERVIEW: string;
-
-/** The number of entries in a row of logs. */
-const COLUMNS = 10;
 
 /** One node in detail: its state in words, its chart and its log. */
 export function Inside(props: Props & { readonly host: SimulatedHost }) {
@@ -40,7 +33,7 @@ export function Inside(props: Props & { readonly host: SimulatedHost }) {
             <Notes {...props} notes={[seen.change.note]} marked={[seen.change.note]} />
           </>
         ) : null}
-        {seen === undefined ? null : <Overview seen={seen} state={host.raft?.value as StateValue} />}
+        {seen === undefined ? null : <Roles seen={seen} state={host.raft?.value as StateValue} />}
         {seen?.latest ? (
           <>
             <h3>Its latest step</h3>
@@ -92,14 +85,9 @@ function timersOf({ raft }: SimulatedHost, seen: Seen | undefined, nowMs: number
     .map(([timer, { dueMs }]) => `${actions[timer]} in ${Math.ceil(dueMs - nowMs)} ms.`);
 }
 
-function Overview({ seen: { change }, state }: { readonly seen: Seen; readonly state: StateValue }) {
-  const ref = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => {
-    const from = (change.before as { readonly value: StateValue } | null)?.value ?? state;
-    if (ref.current)
-      light(ref.current, { chart: 'raft', event: change.event.type, from }, activeIds('raft', state));
-  });
-  return <div class="drawing" ref={ref} dangerouslySetInnerHTML={{ __html: RAFT_OVERVIEW }} />;
+function Roles({ seen: { change }, state }: { readonly seen: Seen; readonly state: StateValue }) {
+  const from = (change.before as { readonly value: StateValue } | null)?.value ?? state;
+  return <Overview state={state} from={from} event={change.event.type} />;
 }
 
 /** The ends of the logs below each other, or the values of the conflict store. */
@@ -108,47 +96,11 @@ export function Logs({ game, hosts }: Props & { readonly hosts: readonly Simulat
   const logs = hosts.map((host) => entriesOf(host, COLUMNS, game.session.seen.get(host.name)));
   if (logs.flat().length === 0 && !hosts.some(({ raft }) => raft)) return null;
   const first = Math.max(COLUMNS, ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
-  const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
+  const rows = hosts.map(({ name, isDown }, row) => ({ name, isDown, entries: logs[row] ?? [] }));
   return (
     <section class="card">
       <h3>{hosts.length === 1 ? 'Its log' : 'The log of each node'}</h3>
-      <table class="logs">
-        <tr>
-          <td />
-          {indices.map((index) => (
-            <th key={index} scope="col">
-              #{index}
-            </th>
-          ))}
-        </tr>
-        {hosts.map(({ name, isDown }, row) => (
-          <tr key={name} class={isDown ? 'off' : ''}>
-            <th scope="row">{name}</th>
-            {indices.map((index) => {
-              const entry = logs[row]?.find((one) => one.index === index);
-              const state = entry?.isCommitted ? 'committed' : 'stored';
-              return (
-                <td
-                  key={index}
-                  class={`slot ${entry ? state : ''}`}
-                  title={entry && `${state}, from term ${entry.term}`}
-                >
-                  {entry?.text}
-                </td>
-              );
-            })}
-          </tr>
-        ))}
-      </table>
-      <p class="row quiet key">
-        <span>
-          <i class="slot stored" /> stored
-        </span>
-        <span>
-          <i class="slot committed" /> committed: safe
-        </span>
-        <span>★ a new leader</span>
-      </p>
+      <LogGrid rows={rows} first={first} />
     </section>
   );
 }

@@ -1,0 +1,89 @@
+/** The Raft logs of several nodes below each other, for the live view and for the page of `actorum play`. */
+
+/** The number of entries in a row. */
+export const COLUMNS = 10;
+
+export type GridEntry = {
+  readonly index: number;
+  readonly term: number;
+  /** What the entry writes; empty if that is not known. */
+  readonly text: string;
+  readonly isCommitted: boolean;
+};
+
+export type GridRow = {
+  readonly name: string;
+  readonly isDown: boolean;
+  readonly entries: readonly GridEntry[];
+};
+
+type LogGridProps = {
+  readonly rows: readonly GridRow[];
+  /** The index in the first column. */
+  readonly first: number;
+  /** An index at which the logs of these nodes violate a property, even if one of them only lacks the entry. */
+  readonly dispute?: { readonly index: number | null; readonly nodes: readonly string[] } | undefined;
+};
+
+/** Shows the term of each entry, and marks conflicts: entries with one index and different terms (paper section 5.3). */
+export function LogGrid({ rows, first, dispute }: LogGridProps) {
+  const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
+  const all = rows.flatMap(({ entries }) => entries);
+  const isContradicted = ({ index, term }: GridEntry) =>
+    all.some((other) => other.index === index && other.term !== term);
+  return (
+    <>
+      <table class="logs">
+        <tr>
+          <td />
+          {indices.map((index) => (
+            <th key={index} scope="col" title={`index ${index}`}>
+              {index < 1000 ? `#${index}` : `…${String(index).slice(-3)}`}
+            </th>
+          ))}
+        </tr>
+        {rows.map(({ name, isDown, entries }) => (
+          <tr key={name} class={isDown ? 'off' : ''}>
+            <th scope="row">{name}</th>
+            {indices.map((index) => {
+              const entry = entries.find((one) => one.index === index);
+              const isDisputed = index === dispute?.index && dispute.nodes.includes(name);
+              return (
+                <Slot
+                  key={index}
+                  entry={entry}
+                  conflicts={isDisputed || (entry !== undefined && isContradicted(entry))}
+                />
+              );
+            })}
+          </tr>
+        ))}
+      </table>
+      <p class="row quiet log-key">
+        {['stored', 'committed', 'conflict'].map((state) => (
+          <span key={state}>
+            <i class={`slot ${state}`} /> {state}
+          </span>
+        ))}
+        <span>t2: term 2</span>
+        {all.some(({ text }) => text === '★') ? <span>★ a new leader</span> : null}
+      </p>
+    </>
+  );
+}
+
+function Slot({ entry, conflicts }: { readonly entry: GridEntry | undefined; readonly conflicts: boolean }) {
+  const mark = conflicts ? 'conflict' : '';
+  if (entry === undefined) return <td class={`slot ${mark}`} title={conflicts ? 'missing' : undefined} />;
+  const { term, text, isCommitted } = entry;
+  const state = isCommitted ? 'committed' : 'stored';
+  return (
+    <td
+      class={`slot ${state} ${mark}`}
+      title={`${state}, from term ${term}${conflicts ? ', in conflict' : ''}`}
+    >
+      {text || `t${term}`}
+      {text === '' ? null : <small>t{term}</small>}
+    </td>
+  );
+}
