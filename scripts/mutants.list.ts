@@ -173,8 +173,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: checksum of a record not compared',
     file: 'src/storage/records.ts',
-    search: 'if (crc32c(value, HEAD_BYTES, value.length, crc32cOfKey(key)) !== this.fingerprint(value)) {',
-    replace: 'if (crc32c(value, HEAD_BYTES, value.length, crc32cOfKey(key)) < 0) {',
+    search: 'checksumOf(key, value) !== this.fingerprint(value)',
+    replace: 'checksumOf(key, value) < 0',
     test: 'test/storage/damage.test.ts',
     title: 'a flipped bit in any byte of any record',
   },
@@ -394,8 +394,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'every gRPC read is served locally',
     file: 'src/server/etcd/member.ts',
-    search: 'awaitReadTurn(this.node, isSerializable ? this.#answeredIndex : null)',
-    replace: 'awaitReadTurn(this.node, this.#answeredIndex)',
+    search: 'this.awaitReadable(isSerializable)',
+    replace: 'this.awaitReadable(true)',
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'a node without a majority',
   },
@@ -439,7 +439,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a missing key has a value to compare',
     file: 'src/replica/raft/keys/transaction.ts',
-    search: "comparison.field !== 'value' && ",
+    search: '!needsValues && ',
     replace: '',
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'fails every comparison of its value',

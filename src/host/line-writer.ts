@@ -9,9 +9,9 @@ export type LineWriter = {
   readonly length: number;
   /**
    * Adds one line and its terminator. It goes out at the end of this turn, or with `flush`.
-   * @param line a text, or its bytes in pieces
+   * @param line a text, or its bytes in pieces; or a frame, which needs no terminator
    */
-  write(line: string | readonly Uint8Array[]): void;
+  write(line: string | readonly Uint8Array[] | Uint8Array): void;
   /** Hands over as much as the stream accepts now. Call it again when the stream emits `drain`. */
   flush(): void;
   /** Drops all that waits, and all later lines. */
@@ -74,7 +74,7 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
     },
     write(line) {
       if (stopped) return;
-      const added = typeof line === 'string' ? [line] : [...line, TERMINATOR];
+      const added = typeof line === 'string' || line instanceof Uint8Array ? [line] : [...line, TERMINATOR];
       for (const one of added) length += one.length;
       waiting.push(...added);
       // An immediate runs after the callbacks of this turn's input, so all answers to it leave together.

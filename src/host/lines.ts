@@ -7,9 +7,14 @@ import { isUtf8 } from 'node:buffer';
 
 /**
  * One line without its terminator (`\n` or `\r\n`), and its length in bytes. `strings` are long strings that were taken
- * out of its text.
+ * out of its text. Between served nodes, a message in bytes has `packed`, and no text.
  */
-export type Line = { readonly text: string; readonly bytes: number; readonly strings?: readonly string[] };
+export type Line = {
+  readonly text: string;
+  readonly bytes: number;
+  readonly strings?: readonly string[];
+  readonly packed?: Uint8Array;
+};
 
 export type LineSplitter = {
   /** Whether the last bytes were the beginning of an unfinished line. */

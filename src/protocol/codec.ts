@@ -98,7 +98,8 @@ export function decode(
   return decodeMessage(message, bytes, text, protocol);
 }
 
-function decodeMessage(message: unknown, bytes: number, text: string, protocol: Protocol): Decoded {
+/** Does the same for a parsed message. `text` is its line, if it had one. */
+export function decodeMessage(message: unknown, bytes: number, text: string, protocol: Protocol): Decoded {
   if (!isFields(message)) return garbage('a message must be an object', text);
   const { src, dest, body } = message;
   if (typeof src !== 'string') return garbage('"src" must be a string', text);

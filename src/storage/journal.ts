@@ -1,20 +1,20 @@
+import { crc32 } from '../util/hash.ts';
 import type { Put } from './engine.ts';
-import { crc32c } from './records.ts';
 import { RESTORE, StorageError } from './storage-error.ts';
 
 /**
  * The format of the journal: batches in a file that was filled with zeros before. A commit only has to append one
  * batch and sync. A frame is one batch: a header (magic number, batch number, length and checksum of the body,
- * checksum of the header), the puts, and padding up to the next page. So no two frames share a page, and no sector of
- * a frame is all zeros.
+ * number of sectors that are all zeros, checksum of the header), the puts, and padding up to the next page. So no two
+ * frames share a page.
  */
 
 export const PAGE_BYTES = 4096;
 /** A device writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512;
 const MARK = 0x4163_4a31;
-const HEAD_BYTES = 24;
-const CHECKED_HEAD_BYTES = 20;
+const HEAD_BYTES = 28;
+const CHECKED_HEAD_BYTES = 24;
 /** The byte that pads a frame. */
 export const FILLING = 0xff;
 /** The header of a put: the length of the key, and the length of the value plus 1, or 0 for a removal. */
@@ -44,8 +44,9 @@ export function serializeFrame({ number, batch }: Frame): Uint8Array {
   view.setUint32(4, Math.floor(number / 2 ** 32));
   view.setUint32(8, number >>> 0);
   view.setUint32(12, bodyBytes);
-  view.setUint32(16, crc32c(bytes, HEAD_BYTES, position));
-  view.setUint32(CHECKED_HEAD_BYTES, crc32c(bytes, 0, CHECKED_HEAD_BYTES));
+  view.setUint32(16, crc32(bytes.subarray(HEAD_BYTES, position)));
+  view.setUint32(20, countZeroSectors(bytes, 0, position));
+  view.setUint32(CHECKED_HEAD_BYTES, crc32(bytes.subarray(0, CHECKED_HEAD_BYTES)));
   return bytes;
 }
 
@@ -53,8 +54,8 @@ export function serializeFrame({ number, batch }: Frame): Uint8Array {
  * Reads the frames at the beginning of a file, up to the first incomplete one.
  *
  * A crash may leave any sectors of the last frame unwritten, which are then zeros. Such a frame was never
- * acknowledged, and is ignored. A frame without zero sectors, or with other frames behind it, was acknowledged. If
- * its checksum is wrong, it is damaged.
+ * acknowledged, and is ignored. A frame with no more zero sectors than its header says, or with other frames behind
+ * it, was acknowledged. If its checksum is wrong, it is damaged.
  *
  * @param name the name of the file for errors
  * @throws StorageError when an acknowledged frame is damaged
@@ -69,8 +70,7 @@ export function readFrames(bytes: Uint8Array, name: string): Frame[] {
     const isNext = head !== null && (before === undefined || head.number === before + 1);
     const batch = isNext ? readBody(bytes, view, position, head) : null;
     if (head === null || batch === null) {
-      const end = head === null ? position + PAGE_BYTES : position + head.frameBytes;
-      if (!isUnfinished(bytes, view, position, end)) throw damagedFrame(name, position, before);
+      if (!isUnfinished(bytes, view, position, head)) throw damagedFrame(name, position, before);
       return frames;
     }
     frames.push({ number: head.number, batch });
@@ -83,12 +83,15 @@ type Head = {
   readonly bodyBytes: number;
   readonly frameBytes: number;
   readonly crc: number;
+  /** Only a binary value has any. */
+  readonly zeroSectors: number;
 };
 
 function readHead(bytes: Uint8Array, view: DataView, position: number): Head | null {
   if (position + HEAD_BYTES > bytes.length || view.getUint32(position) !== MARK) return null;
   if (
-    crc32c(bytes, position, position + CHECKED_HEAD_BYTES) !== view.getUint32(position + CHECKED_HEAD_BYTES)
+    crc32(bytes.subarray(position, position + CHECKED_HEAD_BYTES)) !==
+    view.getUint32(position + CHECKED_HEAD_BYTES)
   )
     return null;
   const bodyBytes = view.getUint32(position + 12);
@@ -97,13 +100,14 @@ function readHead(bytes: Uint8Array, view: DataView, position: number): Head | n
     bodyBytes,
     frameBytes: Math.ceil((HEAD_BYTES + bodyBytes) / PAGE_BYTES) * PAGE_BYTES,
     crc: view.getUint32(position + 16),
+    zeroSectors: view.getUint32(position + 20),
   };
 }
 
 function readBody(bytes: Uint8Array, view: DataView, start: number, head: Head): Put<Uint8Array>[] | null {
   let position = start + HEAD_BYTES;
   const end = position + head.bodyBytes;
-  if (end > bytes.length || crc32c(bytes, position, end) !== head.crc) return null;
+  if (end > bytes.length || crc32(bytes.subarray(position, end)) !== head.crc) return null;
   const batch: Put<Uint8Array>[] = [];
   while (position < end) {
     const keyBytes = view.getUint16(position);
@@ -119,15 +123,24 @@ function readBody(bytes: Uint8Array, view: DataView, start: number, head: Head):
 }
 
 /** Whether the bytes at this place can be an unfinished frame, or unused space. */
-function isUnfinished(bytes: Uint8Array, view: DataView, position: number, end: number): boolean {
+function isUnfinished(bytes: Uint8Array, view: DataView, position: number, head: Head | null): boolean {
+  const end = position + (head?.frameBytes ?? PAGE_BYTES);
   for (let later = end; later + HEAD_BYTES <= bytes.length; later += PAGE_BYTES) {
     if (readHead(bytes, view, later) !== null) return false;
   }
   if (end > bytes.length) return true;
-  for (let sector = position; sector < end; sector += SECTOR_BYTES) {
-    if (bytes.subarray(sector, sector + SECTOR_BYTES).every((byte) => byte === 0)) return true;
+  if (head === null) return countZeroSectors(bytes, position, position + SECTOR_BYTES) > 0;
+  return countZeroSectors(bytes, position, end) > head.zeroSectors;
+}
+
+function countZeroSectors(bytes: Uint8Array, from: number, to: number): number {
+  let count = 0;
+  for (let sector = from; sector < to; sector += SECTOR_BYTES) {
+    let zeros = 0;
+    while (zeros < SECTOR_BYTES && bytes[sector + zeros] === 0) zeros += 1;
+    if (zeros === SECTOR_BYTES) count += 1;
   }
-  return false;
+  return count;
 }
 
 function damagedFrame(name: string, position: number, before: number | undefined): StorageError {

@@ -1,9 +1,10 @@
 import type { Json } from '../../machines/json.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { Line } from '../host/lines.ts';
-import { decode, encodeForPipe } from '../protocol/codec.ts';
+import { decode, decodeMessage } from '../protocol/codec.ts';
 import { FORMAT } from '../protocol/format.ts';
 import type { Protocol } from '../protocol/messages.ts';
+import { pack, unpack } from '../protocol/packing.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit } from '../runtime/chart-actor.ts';
 import type { Tracer } from '../trace/tracer.ts';
@@ -33,14 +34,17 @@ export class PeerWire {
     // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and a
     // retransmitted snapshot chunk (which may be truncated) must not overtake the original chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
-    this.#transport.send(to, encodeForPipe(src, to, body), isOrdered);
+    this.#transport.send(to, pack({ src, dest: to, body }), isOrdered);
   }
 
   /** Parses a batch of lines from another node, and returns the valid messages. */
   decode(lines: readonly Line[], from: string): NodeMessage[] {
     const messages: NodeMessage[] = [];
-    for (const { text, bytes, strings } of lines) {
-      const decoded = decode(text, bytes, this.#protocol, strings);
+    for (const { text, bytes, packed } of lines) {
+      const decoded =
+        packed === undefined
+          ? decode(text, bytes, this.#protocol)
+          : decodeMessage(unpack(packed), bytes, text, this.#protocol);
       if (decoded.type !== 'peer' || decoded.src !== from) continue;
       if (decoded.message === null) {
         this.#reportUnreadable(decoded.messageType, from);

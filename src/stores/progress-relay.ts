@@ -1,6 +1,5 @@
 import * as v from 'valibot';
 import { parseJson, toJson } from '../../machines/json.ts';
-import { lengthen } from '../../machines/long-strings.ts';
 import type { ProgressEvent } from '../actors/owner/ports.ts';
 import { monotonicMs } from '../host/clock.ts';
 import type { Line } from '../host/lines.ts';
@@ -57,8 +56,8 @@ export class ProgressRelay {
   /** Delivers the progress events among a peer's messages, and returns the other messages. */
   take(lines: readonly Line[]): readonly Line[] {
     if (!lines.some(isProgress)) return lines;
-    for (const { text, strings = [] } of lines.filter(isProgress)) {
-      const message = parseJson(strings.length === 0 ? text : lengthen({ text, strings }));
+    for (const { text } of lines.filter(isProgress)) {
+      const message = parseJson(text);
       if (v.is(MESSAGE, message)) this.#deliver(message.progress as ProgressEvent);
     }
     return lines.filter((line) => !isProgress(line));

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { parseJson } from '../../machines/json.ts';
-import { shorten } from '../../machines/long-strings.ts';
 import { createLineWriter, type LineWriter } from '../host/line-writer.ts';
 import { createLineSplitter, type Line, type LineSplitter } from '../host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
+import { FrameSplitter, toFrame } from './frames.ts';
 import type { Message } from './peer-transport.ts';
 
 /**
@@ -15,6 +15,8 @@ import type { Message } from './peer-transport.ts';
  *     addresses {…}   the sender's cluster id and the addresses that it knows; once a second, and on a change
  *     alive           at each tick,
  *     receiving       or this while the end of a message is missing
+ *
+ * A message with long strings is a frame instead of a line; see frames.ts.
  *
  * The node that connects sends messages, and the other one answers only with such words. So a long message never delays
  * a heartbeat in the other direction.
@@ -40,7 +42,7 @@ export class Connection {
   readonly socket: Socket;
   readonly #writer: LineWriter;
   readonly #handlers: ConnectionHandlers;
-  #splitter: LineSplitter;
+  #splitter: LineSplitter | FrameSplitter;
   #silentTicks = 0;
   /** The other end has received only a part of a message. */
   #isOtherReceiving = false;
@@ -82,11 +84,13 @@ export class Connection {
 
   /** From now on, lines can be as long as messages. */
   expectMessages(): void {
-    this.#splitter = this.#splitterOf(LINE_LIMIT_BYTES);
+    this.#splitter = new FrameSplitter(this.#splitterOf(LINE_LIMIT_BYTES), LINE_LIMIT_BYTES, (reason) =>
+      this.drop(reason),
+    );
   }
 
   send(message: Message): void {
-    this.#writer.write(message);
+    this.#writer.write(typeof message === 'string' ? message : toFrame(message));
   }
 
   say(word: string, value?: unknown): void {
@@ -120,7 +124,7 @@ export class Connection {
     if (this.#isEnding) return;
     let messages: Line[] = [];
     for (const line of this.#splitter.push(chunk)) {
-      if (line.text.startsWith('{')) {
+      if (line.packed !== undefined || line.text.startsWith('{')) {
         messages.push(line);
         continue;
       }
@@ -143,6 +147,6 @@ export class Connection {
 
   #splitterOf(limitBytes: number): LineSplitter {
     const warn = (text: string) => this.drop(text.replace('ignored', 'it sent'));
-    return createLineSplitter({ limitBytes, warn, shorten });
+    return createLineSplitter({ limitBytes, warn });
   }
 }

@@ -4,7 +4,7 @@ import type { ClusterFormat } from '../protocol/format.ts';
 import type { Live } from '../util/live.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import type { Lane } from './handshake.ts';
-import { lengthOf, type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
+import { type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
 import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 
 /** Precedes the reason that another node has given for refusing a connection. */
@@ -75,7 +75,7 @@ export class Link {
 
   /** @returns false if the message was dropped */
   send(message: Message): boolean {
-    const length = lengthOf(message);
+    const length = message.length;
     const waiting = this.waitingBytes;
     if (this.#state === 'closed' || (waiting > 0 && waiting + length > QUEUE_LIMIT_BYTES)) return false;
     if (this.#state === 'open') {

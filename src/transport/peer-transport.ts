@@ -32,8 +32,8 @@ export function isForeign({ refusal }: PeerState): boolean {
 /** Addresses of nodes (`host:port`) by their names. */
 export type Addresses = { readonly [node: string]: string };
 
-/** One message: JSON text on one line, or its bytes in pieces. */
-export type Message = string | readonly Uint8Array[];
+/** One message: JSON text on one line, or any bytes. */
+export type Message = string | Uint8Array;
 
 /**
  * Carries messages between the nodes of a cluster. Messages may be lost, repeated and reordered, and Raft expects that.
@@ -83,8 +83,3 @@ export const LARGE_BYTES = 64 * 1024;
 
 /** The longest queue for one node. A single longer message is sent all the same. */
 export const QUEUE_LIMIT_BYTES = 32 * 1024 * 1024;
-
-export function lengthOf(message: Message): number {
-  if (typeof message === 'string') return message.length;
-  return message.reduce((sum, piece) => sum + piece.length, 0);
-}

@@ -13,7 +13,6 @@ import { Link, REFUSED } from './link.ts';
 import {
   type Addresses,
   LARGE_BYTES,
-  lengthOf,
   type PeerState,
   type PeerTransport,
   type TransportOptions,
@@ -279,7 +278,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     address,
     send(to, message, inOrder = false) {
       const peer = peerOf(to);
-      const link = !inOrder && lengthOf(message) > LARGE_BYTES ? peer.large : peer.main;
+      const link = !inOrder && message.length > LARGE_BYTES ? peer.large : peer.main;
       if (link.send(message)) peer.sent += 1;
       else peer.dropped += 1;
     },

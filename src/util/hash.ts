@@ -14,18 +14,21 @@ export function fmix32(word: number): number {
   return h ^ (h >>> 16);
 }
 
-/** The CRC-32 of a text in UTF-8, as in gzip (RFC 1952, section 8). Under Node, zlib computes it. */
-export function crc32(text: string): number {
+/**
+ * The CRC-32 of bytes, or of a text in UTF-8, as in gzip (RFC 1952, section 8). Under Node, zlib computes it.
+ * @param before the result for the data that precedes this
+ */
+export function crc32(data: string | Uint8Array, before = 0): number {
   chosenCrc32 ??= globalThis.process?.getBuiltinModule?.('node:zlib').crc32 ?? computeCrc32;
-  return chosenCrc32(text);
+  return chosenCrc32(data, before);
 }
 
-let chosenCrc32: ((text: string) => number) | undefined;
+let chosenCrc32: typeof computeCrc32 | undefined;
 
 /** `crc32` for the simulator in a browser. */
-export function computeCrc32(text: string): number {
-  let sum = ~0;
-  for (const byte of new TextEncoder().encode(text)) {
+export function computeCrc32(data: string | Uint8Array, before = 0): number {
+  let sum = ~before;
+  for (const byte of typeof data === 'string' ? new TextEncoder().encode(data) : data) {
     sum ^= byte;
     for (let bit = 0; bit < 8; bit += 1) sum = (sum >>> 1) ^ (0xedb88320 & -(sum & 1));
   }

@@ -22,10 +22,11 @@ it('a snapshot takes few large chunks when the connection for large messages is 
       address: '',
       isTransferring: false,
       send(to, message, inOrder) {
-        const text = typeof message === 'string' ? message : message.join('');
+        const text = Buffer.from(message).toString();
+        const content = typeof message === 'string' ? { text } : { text: '', packed: message };
         const isLargeChunk = text.length > LARGE_BYTES && text.includes('"snapshot.request"');
         if (isLargeChunk && nodes.has(to)) largeChunks += 1;
-        const deliver = () => nodes.get(to)?.receive([{ text, bytes: text.length }], id);
+        const deliver = () => nodes.get(to)?.receive([{ ...content, bytes: text.length }], id);
         setTimeout(deliver, isLargeChunk && !inOrder ? 250 : 0);
       },
       peers: () => [],

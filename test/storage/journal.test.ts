@@ -10,7 +10,7 @@ const key = fc.string({
   minLength: 1,
   maxLength: 40,
 });
-const value = fc.uint8Array({ maxLength: 3000 }).map((bytes) => bytes.map((byte) => byte || 1));
+const value = fc.uint8Array({ maxLength: 3000 });
 const put = fc.tuple(key, fc.option(value));
 
 function file(frames: readonly Uint8Array[], pages: number): Uint8Array {
@@ -134,6 +134,21 @@ describe('a journal', () => {
     }
     expect(seen.told).toBeGreaterThan(14_000);
     expect(seen.harmless).toBeGreaterThan(100);
+  });
+
+  it('a value of zeros does not make a damaged last frame look unfinished', () => {
+    const frame = serializeFrame({
+      number: 1,
+      batch: [
+        ['La', new Uint8Array(2000)],
+        ['B0', text('y'.repeat(1500))],
+      ],
+    });
+    for (const index of [8, 1000, 3000]) {
+      const flipped = frame.with(index, (frame[index] as number) ^ 1);
+      expect(outcome(file([flipped], 3)), `byte ${index}`).toBeInstanceOf(StorageError);
+    }
+    expect(outcome(file([frame.fill(0, 5 * SECTOR, 6 * SECTOR)], 3))).toBe(0);
   });
 
   it('a missing earlier frame is reported, because later ones exist', () => {

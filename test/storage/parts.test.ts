@@ -15,29 +15,9 @@ import {
   versionsOf,
 } from '../../src/storage/keys.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
-import { CheckedRecords, crc32c, crc32cOfKey } from '../../src/storage/records.ts';
+import { CheckedRecords } from '../../src/storage/records.ts';
 import { codePoint } from '../support/code-point.ts';
 import { MORE } from '../support/more.ts';
-
-const utf8 = new TextEncoder();
-
-describe('CRC-32C', () => {
-  it('matches the examples of RFC 3720, appendix B.4', () => {
-    const of = (bytes: Uint8Array) => crc32c(bytes, 0, bytes.length);
-    expect(of(new Uint8Array(32))).toBe(0x8a9136aa);
-    expect(of(new Uint8Array(32).fill(0xff))).toBe(0x62a8ab43);
-    expect(of(Uint8Array.from({ length: 32 }, (_, i) => i))).toBe(0x46dd794e);
-    expect(of(utf8.encode('123456789'))).toBe(0xe3069283);
-  });
-
-  it('can continue from an earlier result, and accepts a key as text', () => {
-    const bytes = utf8.encode('the quick brown fox');
-    for (let cut = 0; cut <= bytes.length; cut += 1) {
-      expect(crc32c(bytes, cut, bytes.length, crc32c(bytes, 0, cut))).toBe(crc32c(bytes, 0, bytes.length));
-    }
-    expect(crc32cOfKey('123456789')).toBe(0xe3069283);
-  });
-});
 
 describe('a record', () => {
   it('is unchanged after it was written and read, for any JSON value', () => {
@@ -48,6 +28,36 @@ describe('a record', () => {
         expect(codec.open('L1', codec.seal('L1', content))).toEqual(JSON.parse(JSON.stringify(content)));
       }),
     );
+  });
+
+  it('keeps long strings wherever they are, and needs one byte for each byte of them', () => {
+    const codec = new CheckedRecords();
+    const binary = Buffer.from(Array.from({ length: 2000 }, (_, i) => i)).toString('latin1');
+    const texts = fc.constantFrom(
+      binary,
+      `${binary}\ud800`,
+      `\ufeff${binary}`,
+      'é'.repeat(600),
+      '',
+      '__proto__',
+      '7',
+      'toJSON',
+    );
+    const { value } = fc.letrec<{ value: unknown }>((tie) => ({
+      value: fc.oneof(
+        { maxDepth: 3 },
+        texts,
+        fc.array(tie('value'), { maxLength: 3 }),
+        fc.dictionary(texts, tie('value'), { maxKeys: 3 }),
+      ),
+    }));
+    fc.assert(
+      fc.property(value, (given) => {
+        const text = JSON.stringify(given);
+        return JSON.stringify(codec.open('L1', codec.seal('L1', JSON.parse(text)))) === text;
+      }),
+    );
+    expect(codec.seal('L1', [{ binary }]).length).toBeLessThan(binary.length + 40);
   });
 
   it('is not overwritten by later records', () => {

@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { serializeInPieces } from '../../machines/long-strings.ts';
 import { createAuthority } from '../support/certificates.ts';
 import { isInstalled } from '../support/programs.ts';
 import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';
@@ -66,7 +65,7 @@ describe.each([
   it('a heartbeat does not wait for a snapshot', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     const snapshot = { items: 'x'.repeat(15_000_000) };
-    n1.send('n2', serializeInPieces(snapshot) ?? '');
+    n1.send('n2', Buffer.from(JSON.stringify(snapshot)));
     n1.send('n2', '{"heartbeat":1}');
     await eventually(() => expect(n2.from('n1')).toHaveLength(2));
     expect(n2.from('n1')[0]).toBe('{"heartbeat":1}');

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { lengthen } from '../../machines/long-strings.ts';
+import type { Line } from '../../src/host/lines.ts';
 import type { PeerTransport } from '../../src/transport/peer-transport.ts';
 import type { Credentials } from '../../src/transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../../src/transport/tcp.ts';
@@ -27,13 +27,10 @@ function recorder(id: string) {
     options: {
       id,
       cluster: 'test',
-      onMessages: (
-        lines: readonly { readonly text: string; readonly strings?: readonly string[] }[],
-        from: string,
-      ) => {
-        for (const { text, strings = [] } of lines) {
+      onMessages: (lines: readonly Line[], from: string) => {
+        for (const { text, packed } of lines) {
           if (text.startsWith('{"probe"')) probes.add(text);
-          else messages.push({ from, text: lengthen({ text, strings }) });
+          else messages.push({ from, text: packed === undefined ? text : Buffer.from(packed).toString() });
         }
       },
       onWarning: (text: string) => warnings.push(text),

@@ -9,4 +9,5 @@ it('a browser computes the same CRC-32 as Node', () => {
   const codeUnit = fc.integer({ min: 0, max: 0xffff }).map((unit) => String.fromCharCode(unit));
   const texts = fc.oneof(fc.string({ unit: codeUnit }), fc.string({ unit: codePoint }));
   fc.assert(fc.property(texts, (text) => computeCrc32(text) === crc32(text)));
+  expect(computeCrc32(Buffer.from('6789'), computeCrc32('12345'))).toBe(0xcbf43926);
 });

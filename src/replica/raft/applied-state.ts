@@ -1,12 +1,11 @@
 import { invariant } from '../../../machines/assert.ts';
-import { lengthOf } from '../../../machines/json.ts';
 import type { Entry, SnapshotRequest } from '../../../machines/raft/events.ts';
 import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { isDamage, unlessDamaged } from './state-items.ts';
+import { estimateSize, isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
 /** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
@@ -153,13 +152,13 @@ export class AppliedState {
         const progress = {
           items: Math.min(reader.count, before.items + items.length),
           totalItems: reader.count,
-          bytes: before.bytes + lengthOf(items),
+          bytes: before.bytes + estimateSize(items),
         };
         this.#sent.set(to, { index: checkpoint.index, after, progress, empty: 0 });
         return { after, items, next };
       }
       const copy = reader.read(after, Math.min(maxBytes, REPEATED_BYTES));
-      const heartbeats = Math.floor(lengthOf(copy.items[0]?.[1] ?? null) / REPEATED_BYTES);
+      const heartbeats = Math.floor(estimateSize(copy.items[0]?.[1] ?? null) / REPEATED_BYTES);
       const isDue = sent.empty >= Math.min(heartbeats, MAX_EMPTY_CHUNKS);
       sent.empty = isDue ? 0 : sent.empty + 1;
       return isDue ? { after, ...copy } : EMPTY_CHUNK;

@@ -360,6 +360,6 @@ export function estimateSize(value: Json | undefined): number {
   if (typeof value !== 'object' || value === null) return 8;
   let size = 8;
   if (Array.isArray(value)) for (const part of value) size += estimateSize(part);
-  else for (const [name, part] of Object.entries(value)) size += name.length + estimateSize(part);
+  else for (const name in value) size += name.length + estimateSize((value as Record<string, Json>)[name]);
   return size;
 }

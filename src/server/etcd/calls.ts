@@ -1,11 +1,19 @@
 import type { Socket } from 'node:net';
-import type { DescMessage, Message, MessageInitShape } from '@bufbuild/protobuf';
+import {
+  create,
+  type DescMessage,
+  fromBinary,
+  type Message,
+  type MessageInitShape,
+  toBinary,
+} from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { interval, startWith, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { describeStall } from '../../stores/raft/health.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { AuditLog } from '../audit-log.ts';
 import { createRateLimit } from '../http/access.ts';
@@ -14,6 +22,8 @@ import { identifyClient, listRangeDeletions } from './audit.ts';
 import { etcdError, RpcError } from './errors.ts';
 import type { Member } from './member.ts';
 import type { StreamingMethod, UnaryMethod } from './methods.ts';
+import { asBuffer, MAX_DEPTH } from './requests.ts';
+import { TxnResponseSchema } from './rpc_pb.ts';
 import { type Output, ResponseStream } from './stream.ts';
 
 /** A stream that requires a leader ends when the node has known none for this many seconds. */
@@ -26,6 +36,12 @@ const UNCOUNTED_BYTES = 1024;
 const WATCH_SHARE = 0.75;
 
 export type Response = MessageInitShape<DescMessage>;
+
+/** A response, its encoding, or the work that encodes it. */
+type Served = Response | Buffer | Sliced<Buffer>;
+
+/** Converts an encoded response to another format. */
+type Convert = (protobuf: Buffer) => Sliced<Buffer>;
 
 /** The client's end of one call. */
 export type Caller = {
@@ -72,12 +88,13 @@ export class Calls {
     method: UnaryMethod,
     caller: Caller,
     decode: () => Message,
-    encode: (response: Response) => Buffer,
+    convert: Convert | null = null,
   ): Promise<Buffer | RpcError> {
     this.#open += 1;
     try {
       this.#admit(caller, this.#open);
-      const bytes = encode(await this.#serveAudited(method, caller, decode()));
+      const response = await this.#serveAudited(method, caller, decode());
+      const bytes = await this.runInSlices(buildResponse(method.rpc.output, response, convert));
       if (bytes.length > UNCOUNTED_BYTES && !caller.isClosed()) {
         caller.onClose(() => this.#release(caller));
         this.#hold(caller, bytes.length);
@@ -90,7 +107,7 @@ export class Calls {
     }
   }
 
-  #serveAudited(method: UnaryMethod, caller: Caller, request: Message): Promise<Response> {
+  #serveAudited(method: UnaryMethod, caller: Caller, request: Message): Promise<Served> {
     const served = method.serve(this.#member, request);
     if (listRangeDeletions(request).length === 0) return served;
     const client = identifyClient(caller.socket());
@@ -98,8 +115,17 @@ export class Calls {
       for (const entry of listRangeDeletions(request, response))
         this.#auditLog.record(entry, client, response === undefined ? 'unknown' : 'ok');
     };
-    served.then(record, () => record());
-    return served;
+    const { output } = method.rpc;
+    const encoded = served.then((response) => this.runInSlices(buildResponse(output, response, null)));
+    // Only the response of a transaction says which deletions have happened.
+    const decode = (bytes: Buffer) =>
+      output === TxnResponseSchema ? fromBinary(output, bytes, { recursionLimit: MAX_DEPTH }) : {};
+    encoded.then(decode).then(record, () => record());
+    return encoded;
+  }
+
+  runInSlices<T>(work: Sliced<T>): Promise<T> {
+    return this.#member.node.keys.reads.run(work);
   }
 
   /** Serves a streaming call until one side ends it. */
@@ -107,7 +133,7 @@ export class Calls {
     method: StreamingMethod,
     caller: Caller,
     requests: AsyncIterable<Message>,
-    output: Output<Response>,
+    output: Output,
   ): Promise<void> {
     const write: typeof output.write = (bytes, done) => {
       this.#hold(caller, bytes.length);
@@ -116,7 +142,11 @@ export class Calls {
         done();
       });
     };
-    const responses = new ResponseStream<Response>({ ...output, write }, () => this.#makeRoomForEvents());
+    const responses = new ResponseStream<Response>(
+      { ...output, write },
+      (response) => encode(method.rpc.output, response),
+      () => this.#makeRoomForEvents(),
+    );
     this.#streams.add(responses);
     caller.onClose(() => {
       responses.end(null);
@@ -217,4 +247,16 @@ export class Calls {
     this.#log.error(`a call on the etcd port has failed: ${(error as Error).stack}`);
     return new RpcError(status.INTERNAL, "internal error; see the node's log for details");
   }
+}
+
+/** One task reads and encodes, so only a few large results exist at a time. */
+function* buildResponse(schema: DescMessage, response: Served, convert: Convert | null): Sliced<Buffer> {
+  let protobuf: Buffer;
+  if (Buffer.isBuffer(response)) protobuf = response;
+  else protobuf = Symbol.iterator in response ? yield* response : encode(schema, response);
+  return convert === null ? protobuf : yield* convert(protobuf);
+}
+
+function encode(schema: DescMessage, response: Response): Buffer {
+  return asBuffer(toBinary(schema, create(schema, response)));
 }

@@ -1,12 +1,14 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { create, type DescMethod, fromJsonString, type Message, toBinary, toJson } from '@bufbuild/protobuf';
+import { type DescMethod, fromJsonString, type Message, toBinary } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import type { Limits } from '../http/limits.ts';
 import { OpenResponses } from '../http/open-responses.ts';
-import type { Caller, Calls, Response } from './calls.ts';
+import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
+import { convertToJson } from './json.ts';
 import { METHODS, VERSION } from './methods.ts';
 import { MAX_DEPTH } from './requests.ts';
+import type { Output } from './stream.ts';
 
 /** etcd's JSON gateway: each call is a POST, and a stream is one JSON object after another. */
 
@@ -75,7 +77,7 @@ async function route(
       method,
       caller,
       () => decode(calls, rpc, text),
-      (message) => toLine(format(rpc, message)),
+      (bytes) => convertToJson(rpc.output, bytes, '', '\n'),
     );
     return result instanceof RpcError ? sendError(response, result) : send(response, 200, result);
   }
@@ -83,17 +85,28 @@ async function route(
     for await (const text of texts) yield decode(calls, rpc, text);
   }
   response.setHeader('content-type', JSON_TYPE['content-type']);
-  return calls.stream(method, caller, requests(), {
-    encode: (message) => toLine({ result: format(rpc, message) }),
-    write: (bytes, done) => response.write(bytes, done),
-    end(error) {
-      if (error === null) return void response.end();
-      const { code, message } = error;
-      if (!response.headersSent) response.statusCode = HTTP_STATUS[code] ?? 500;
-      // Clients of etcd 3.4 read `grpc_code`.
-      response.end(toLine({ error: { code, grpc_code: code, message } }));
-    },
-  });
+  return calls.stream(method, caller, requests(), createOutput(calls, rpc, response));
+}
+
+function createOutput(calls: Calls, { output }: DescMethod, response: ServerResponse): Output {
+  // Converting a large message takes several turns, and nothing may overtake it.
+  let latest: Promise<unknown> = Promise.resolve();
+  const enqueue = (act: () => unknown) => {
+    latest = latest.then(act).catch(() => response.destroy());
+  };
+  const convert = (bytes: Buffer) => calls.runInSlices(convertToJson(output, bytes, '{"result":', '}\n'));
+  return {
+    write: (bytes, done) => enqueue(async () => response.write(await convert(bytes), done)),
+    end: (error) => enqueue(() => endStream(response, error)),
+  };
+}
+
+function endStream(response: ServerResponse, error: RpcError | null): void {
+  if (error === null) return void response.end();
+  const { code, message } = error;
+  if (!response.headersSent) response.statusCode = HTTP_STATUS[code] ?? 500;
+  // Clients of etcd 3.4 read `grpc_code`.
+  response.end(toLine({ error: { code, grpc_code: code, message } }));
 }
 
 function findMethod({ url = '', method: verb }: IncomingMessage): (typeof METHODS)[number] {
@@ -153,10 +166,6 @@ function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): M
   if (text.length > requestBytes && toBinary(input, message).length > requestBytes)
     throw etcdError('requestTooLarge');
   return message;
-}
-
-function format({ output }: DescMethod, response: Response): unknown {
-  return toJson(output, create(output, response), { useProtoFieldName: true });
 }
 
 function toLine(value: unknown): Buffer {

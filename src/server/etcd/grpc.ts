@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { create, type DescMethod, fromBinary, type Message, toBinary } from '@bufbuild/protobuf';
+import { type DescMethod, fromBinary, type Message } from '@bufbuild/protobuf';
 import {
   type handleBidiStreamingCall,
   type handleUnaryCall,
@@ -8,10 +8,10 @@ import {
   type ServerUnaryCall,
   status,
 } from '@grpc/grpc-js';
-import type { Caller, Calls, Response } from './calls.ts';
+import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
-import { asBuffer, MAX_DEPTH } from './requests.ts';
+import { MAX_DEPTH } from './requests.ts';
 
 type Call = ServerUnaryCall<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
 type Handler = handleUnaryCall<Buffer, Buffer> | handleBidiStreamingCall<Buffer, Buffer>;
@@ -58,14 +58,8 @@ function handleUnary(
   method: UnaryMethod,
   callerOf: (call: Call) => Caller,
 ): handleUnaryCall<Buffer, Buffer> {
-  const encode = createEncoder(method.rpc);
   return async (call, respond) => {
-    const result = await calls.serve(
-      method,
-      callerOf(call),
-      () => decode(calls, method.rpc, call.request),
-      encode,
-    );
+    const result = await calls.serve(method, callerOf(call), () => decode(calls, method.rpc, call.request));
     if (result instanceof RpcError) respond(result);
     else respond(null, result);
   };
@@ -82,7 +76,6 @@ function handleStream(
         yield decode(calls, method.rpc, bytes);
     }
     void calls.stream(method, callerOf(call), requests(), {
-      encode: createEncoder(method.rpc),
       write: (bytes, done) => call.write(bytes, done),
       end: (error) => (error === null ? call.end() : call.emit('error', error)),
     });
@@ -96,8 +89,4 @@ function decode({ requestBytes }: Calls, { input }: DescMethod, bytes: Buffer): 
   } catch (error) {
     throw new RpcError(status.INTERNAL, `grpc: error unmarshalling request: ${(error as Error).message}`);
   }
-}
-
-function createEncoder({ output }: DescMethod): (response: Response) => Buffer {
-  return (response) => asBuffer(toBinary(output, create(output, response)));
 }

@@ -1,11 +1,20 @@
 import { createHash } from 'node:crypto';
-import { isReadOnly, type Transaction, type TransactionResult } from '../../../machines/keys/transactions.ts';
+import type { Json } from '../../../machines/json.ts';
+import {
+  isReadOnly,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+} from '../../../machines/keys/transactions.ts';
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
+import { estimateSize } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
-import { awaitReadable, readInSlices } from '../routes/raft-requests.ts';
+import { awaitReadable, unlessRestoring } from '../routes/raft-requests.ts';
 import { etcdError, toRpcError } from './errors.ts';
+import { encodeResult } from './responses.ts';
 
 /** Clients of etcd list whole ranges without pages. */
 const READ_RESULT = { isJson: false, maxLength: 128 * 1024 * 1024 };
@@ -18,6 +27,7 @@ export function idOf(name: string): bigint {
   return createHash('sha256').update(name).digest().readBigUInt64BE() >> 1n;
 }
 
+type Select = (result: TransactionResult) => StepResult;
 type Success<Op extends KeyOperation> = Extract<Outcome, { type: `${Op['type']}_ok` }>;
 
 /** A node in the role of an etcd member. */
@@ -31,6 +41,8 @@ export class Member {
    */
   #answeredIndex = 0;
   #answeredRevision = 0;
+  /** The linearizable reads of a turn share one request to the leader. */
+  #barrier: Promise<unknown> | null = null;
   /** The renewals that have arrived in this turn, from all streams. */
   #renewals: { readonly ids: string[]; readonly ttlsMs: Promise<readonly number[]> } | null = null;
 
@@ -52,8 +64,14 @@ export class Member {
   }
 
   /** Waits until the node's own state may be read. A serializable read needs no leader. */
-  async awaitReadable(isSerializable: boolean): Promise<void> {
-    await awaitReadable(this.node, isSerializable ? this.#answeredIndex : null);
+  awaitReadable(isSerializable: boolean): Promise<unknown> {
+    if (isSerializable) return awaitReadable(this.node, this.#answeredIndex);
+    this.#barrier ??= yieldToEventLoop().then(() => {
+      // A read that arrives from now on may follow a write that the leader's answer does not cover.
+      this.#barrier = null;
+      return awaitReadable(this.node, null);
+    });
+    return this.#barrier;
   }
 
   /** Sends an operation to the leader. @throws RpcError */
@@ -85,15 +103,28 @@ export class Member {
     return outcome.ttlsMs;
   }
 
-  /** Runs a transaction. One that only reads enters no log. @throws RpcError */
-  async transact(transaction: Transaction, isSerializable = false): Promise<TransactionResult> {
+  /**
+   * Runs a transaction, and returns the work that builds its response. One that only reads enters no log, and is a part
+   * of that work.
+   * @param select the part of the result that the client has asked for
+   * @throws RpcError, as the work does
+   */
+  async transact(transaction: Transaction, isSerializable: boolean, select: Select): Promise<Sliced<Buffer>> {
     if (!isReadOnly(transaction)) {
-      const { outcome } = await this.request(transaction, JSON.stringify(transaction).length);
-      return JSON.parse(outcome.result) as TransactionResult;
+      const { outcome } = await this.request(transaction, estimateSize(transaction as Json));
+      return this.#encode(JSON.parse(outcome.result) as TransactionResult, select);
     }
     await this.awaitReadable(isSerializable);
-    const result = await readInSlices(this.node, this.node.keys.query(transaction, READ_RESULT));
+    return unlessRestoring(this.node, this.#query(transaction, select));
+  }
+
+  *#query(transaction: Transaction, select: Select): Sliced<Buffer> {
+    const result = yield* this.node.keys.query(transaction, READ_RESULT);
     if (result.type === 'error') throw toRpcError(result);
-    return result;
+    return yield* this.#encode(result, select);
+  }
+
+  #encode(result: TransactionResult, select: Select): Sliced<Buffer> {
+    return encodeResult(this.header(result.revision), select(result));
   }
 }

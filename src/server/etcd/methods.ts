@@ -2,22 +2,16 @@ import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } 
 import { status } from '@grpc/grpc-js';
 import { lengthOf } from '../../../machines/json.ts';
 import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
+import { type Step, type StepResult, transactionOf } from '../../../machines/keys/transactions.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { idOf, type Member } from './member.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
-import {
-  formatDelete,
-  formatKey,
-  formatPut,
-  formatRange,
-  formatTransaction,
-  type ResultOf,
-} from './responses.ts';
+import { encodeLease, encodeLeases, encodeResult } from './responses.ts';
 import * as pb from './rpc_pb.ts';
 import type { ResponseStream } from './stream.ts';
 import { serveWatches } from './watch.ts';
@@ -27,10 +21,11 @@ export const VERSION = { etcdserver: '3.5.30', etcdcluster: '3.5.0' } as const;
 /** The most renewals of one stream that are on their way through the log. */
 const MAX_RENEWALS = 256;
 
+/** Returns its response, or work that encodes a large one. */
 type Unary<I extends DescMessage, O extends DescMessage> = (
   member: Member,
   request: MessageShape<I>,
-) => Promise<Init<O>>;
+) => Promise<Init<O> | Sliced<Buffer>>;
 type Streaming<I extends DescMessage, O extends DescMessage> = (
   member: Member,
   requests: AsyncIterable<MessageShape<I>>,
@@ -81,14 +76,12 @@ export const METHODS = [
   unary(pb.Maintenance.method.alarm, 'maintenance/alarm', listAlarms),
 ];
 
-async function runStep<S extends Step>(member: Member, step: S, isSerializable = false) {
-  const { results, revision } = await member.transact(transactionOf(step), isSerializable);
-  return { header: member.header(revision), result: results[0] as ResultOf<S['type']> };
+function runStep(member: Member, step: Step, isSerializable = false) {
+  return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0] as StepResult);
 }
 
-async function range(member: Member, request: pb.RangeRequest) {
-  const { header, result } = await runStep(member, toRead(request), request.serializable);
-  return { header, ...formatRange(result) };
+function range(member: Member, request: pb.RangeRequest) {
+  return runStep(member, toRead(request), request.serializable);
 }
 
 async function put(member: Member, request: pb.PutRequest) {
@@ -97,28 +90,23 @@ async function put(member: Member, request: pb.PutRequest) {
   // If both the lease and the key are missing, etcd reports the lease here, but the key within a transaction.
   if (content === 'keep' && request.lease !== 0n)
     await member.request({ type: 'read_lease', id: String(request.lease) });
-  if (content === 'keep' || lease === 'keep' || step.returnsPrevious) {
-    const { header, result } = await runStep(member, step);
-    return { header, ...formatPut(result) };
-  }
+  if (content === 'keep' || lease === 'keep' || step.returnsPrevious) return runStep(member, step);
   // A plain write costs each node less than a transaction.
   const { value, encoding } = content;
   const op = { type: 'write', key: bytesToText(key), value, encoding, lease } as const;
   const { index } = await member.request(op, key.length + lengthOf(value));
-  return { header: member.header(index) };
+  return encodeResult(member.header(index), { type: 'put', revision: index, previous: null });
 }
 
-async function deleteRange(member: Member, request: pb.DeleteRangeRequest) {
-  const { header, result } = await runStep(member, toDelete(request));
-  return { header, ...formatDelete(result) };
+function deleteRange(member: Member, request: pb.DeleteRangeRequest) {
+  return runStep(member, toDelete(request));
 }
 
-async function transact(member: Member, request: pb.TxnRequest) {
+function transact(member: Member, request: pb.TxnRequest) {
   const ops = [...request.success, ...request.failure].map((op) => op.request);
   const isSerializable =
     ops.length > 0 && ops.every((op) => op.case === 'requestRange' && op.value.serializable);
-  const result = await member.transact(toTransaction(request), isSerializable);
-  return { header: member.header(result.revision), ...formatTransaction(result) };
+  return member.transact(toTransaction(request), isSerializable, (result) => result);
 }
 
 async function compact(member: Member, { revision }: pb.CompactionRequest) {
@@ -163,10 +151,12 @@ async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTim
   if (found === null) return { header: member.header(), ID, TTL: -1n };
   await member.awaitReadable(true);
   const { remainingMs, ttlMs } = found.outcome;
-  const keys = withKeys
-    ? (await readInSlices(member.node, member.node.keys.leases.listKeys(String(ID)))).map(formatKey)
-    : [];
-  return { header: member.header(), ID, TTL: toSeconds(remainingMs), grantedTTL: toSeconds(ttlMs), keys };
+  const keys = withKeys ? await readInSlices(member.node, member.node.keys.leases.listKeys(String(ID))) : [];
+  return encodeLease(
+    member.header(),
+    { ID, TTL: toSeconds(remainingMs), grantedTTL: toSeconds(ttlMs) },
+    keys,
+  );
 }
 
 /** Runs a request for a lease, and returns null if that does not exist. */
@@ -185,12 +175,8 @@ function toSeconds(ms: number): bigint {
 
 async function listLeases(member: Member) {
   await member.awaitReadable(false);
-  return {
-    header: member.header(),
-    leases: (await readInSlices(member.node, member.node.keys.leases.list())).map((id) => ({
-      ID: BigInt(id),
-    })),
-  };
+  const ids = await readInSlices(member.node, member.node.keys.leases.list());
+  return encodeLeases(member.header(), ids);
 }
 
 async function listMembers(member: Member, { linearizable }: pb.MemberListRequest) {

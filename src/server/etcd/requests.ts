@@ -54,7 +54,7 @@ export function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer
 function toContent(bytes: Uint8Array): Content {
   const buffer = asBuffer(bytes);
   const text = isUtf8(buffer) ? buffer.toString() : null;
-  if (text === null || CONTROL.test(text)) return { value: buffer.toString('base64'), encoding: 'base64' };
+  if (text === null || CONTROL.test(text)) return { value: buffer.toString('latin1'), encoding: 'binary' };
   const parsed = LIKE_JSON.test(text) && !nestsTooDeep(text) ? parseJson(text) : undefined;
   const isJson = parsed !== undefined && findJsonFault(text, parsed, '') === null;
   return { value: text, encoding: isJson ? 'json' : 'text' };
@@ -89,19 +89,22 @@ export function toRead(request: pb.RangeRequest): ReadStep {
     throw etcdError('invalidSort');
   const isDescending = sortOrder === pb.RangeRequest_SortOrder.DESCEND;
   const items = request.keysOnly ? 'keys' : 'values';
+  const written = toBounds(request.minModRevision, request.maxModRevision);
+  const created = toBounds(request.minCreateRevision, request.maxCreateRevision);
   return {
     type: 'get',
     range,
     returns: request.countOnly ? 'count' : items,
-    written: toBounds(request.minModRevision, request.maxModRevision),
-    created: toBounds(request.minCreateRevision, request.maxCreateRevision),
+    ...(written && { written }),
+    ...(created && { created }),
     ...(revision > 0n && { revision: toNumber(revision) }),
     ...(limit > 0n && { limit: toNumber(limit) }),
     ...((field !== 'key' || isDescending) && { sort: { field, isDescending } }),
   };
 }
 
-function toBounds(min: bigint, max: bigint): Bounds {
+function toBounds(min: bigint, max: bigint): Bounds | null {
+  if (min === 0n && max === 0n) return null;
   return [toNumber(min), max === 0n ? Number.MAX_SAFE_INTEGER : toNumber(max)];
 }
 

@@ -7,8 +7,7 @@ const BUFFERED_BYTES = 64 * 1024;
 const RETRY_MS = 50;
 
 /** The response side of a stream in gRPC or in the gateway. */
-export type Output<Response> = {
-  encode(response: Response): Buffer;
+export type Output = {
   /** Calls `done` when the bytes have left this process. It may never do so if the client has gone. */
   write(bytes: Buffer, done: () => void): void;
   end(error: RpcError | null): void;
@@ -19,14 +18,16 @@ export class ResponseStream<Response> {
   /** Emits when the stream is ready again, and completes when it ends. */
   readonly drains = new Subject<void>();
   readonly ended = new ReplaySubject<void>();
-  readonly #output: Output<Response>;
+  readonly #output: Output;
+  readonly #encode: (response: Response) => Buffer;
   readonly #makeRoom: () => boolean;
   #isWaitingForRoom = false;
   #bufferedBytes = 0;
   #hasEnded = false;
 
   /** @param makeRoom returns whether the unread responses of all streams leave room for more events */
-  constructor(output: Output<Response>, makeRoom: () => boolean) {
+  constructor(output: Output, encode: (response: Response) => Buffer, makeRoom: () => boolean) {
+    this.#encode = encode;
     this.#makeRoom = makeRoom;
     this.#output = output;
   }
@@ -59,8 +60,11 @@ export class ResponseStream<Response> {
   }
 
   send(response: Response): void {
+    this.sendEncoded(this.#encode(response));
+  }
+
+  sendEncoded(bytes: Buffer): void {
     if (this.#hasEnded) return;
-    const bytes = this.#output.encode(response);
     this.#bufferedBytes += bytes.length;
     this.#output.write(bytes, () => {
       this.#bufferedBytes -= bytes.length;

@@ -1,12 +1,13 @@
 import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { firstValueFrom, interval, takeUntil } from 'rxjs';
 import type { KeyRange } from '../../../machines/keys/values.ts';
+import { afterThisTurn } from '../../host/clock.ts';
 import type { KeyChange } from '../../replica/raft/keys/history.ts';
 import type { KeyWatch } from '../../replica/raft/keys/watches.ts';
 import { etcdError } from './errors.ts';
 import type { Member } from './member.ts';
 import { toNumber, toRange } from './requests.ts';
-import { formatKey, formatKeyValue } from './responses.ts';
+import { encodeEvent, encodeEvents } from './responses.ts';
 import * as pb from './rpc_pb.ts';
 import type { ResponseStream } from './stream.ts';
 
@@ -17,10 +18,20 @@ const MAX_WATCHES = 100_000;
 /** The interval of `progress_notify`. */
 const PROGRESS_MS = 5000;
 const FRAGMENT_BYTES = 1024 * 1024;
+/** The events of a turn share a response, up to about this size for a stream. */
+const GATHERED_BYTES = 32 * 1024;
 
-type Responses = ResponseStream<Init<typeof pb.WatchResponseSchema>>;
-type Event = ReturnType<typeof formatEvent>;
-type Watcher = { readonly request: pb.WatchCreateRequest; readonly watch: KeyWatch; isIdle: boolean };
+type Response = Init<typeof pb.WatchResponseSchema>;
+type Responses = ResponseStream<Response>;
+type Watcher = {
+  readonly id: bigint;
+  readonly request: pb.WatchCreateRequest;
+  readonly watch: KeyWatch;
+  isIdle: boolean;
+  /** The encoded events that are not sent yet, and the revision of the last one. */
+  readonly events: Uint8Array[];
+  revision: number;
+};
 
 /** Serves one `Watch` call, which carries any number of watches. It goes on after the client's last request. */
 export async function serveWatches(
@@ -50,6 +61,9 @@ class Watches {
   readonly #watchers = new Map<bigint, Watcher>();
   /** The watches that wait for the client to read. They take turns, so a busy one cannot starve the others. */
   readonly #waiting = new Set<KeyWatch>();
+  /** The watchers that have whole revisions to send. */
+  readonly #gathered = new Set<Watcher>();
+  #gatheredBytes = 0;
   #nextId = 0n;
 
   constructor(member: Member, responses: Responses) {
@@ -64,10 +78,9 @@ class Watches {
     const header = this.#header();
     const cancelReason = this.#findRefusal(request, range);
     if (cancelReason !== null)
-      return this.#responses.send({ header, watchId: NO_WATCH, created: true, canceled: true, cancelReason });
+      return this.#send({ header, watchId: NO_WATCH, created: true, canceled: true, cancelReason });
     const watchId = request.watchId || this.#takeId();
     const after = startRevision === 0n ? this.#keys.history.revision : toNumber(startRevision) - 1;
-    const unsent: KeyChange[] = [];
     const watch: KeyWatch = this.#keys.watches.open(range, after, {
       isReady: () => {
         if (this.#responses.admitEvents()) return true;
@@ -75,39 +88,36 @@ class Watches {
         return false;
       },
       needsPrevious: request.prevKv,
-      send: (changes, hasMore) => {
-        unsent.push(...changes);
-        if (!hasMore) this.#sendEvents(watchId, unsent.splice(0));
-      },
+      send: (changes, hasMore) => this.#gather(watcher, changes, hasMore),
       // As in etcd, the id stays in use until the client cancels the watch.
       onCompacted: () => {
         const compactRevision = BigInt(this.#keys.history.floor + 1);
-        this.#responses.send({ header: this.#member.header(0), watchId, canceled: true, compactRevision });
+        this.#send({ header: this.#member.header(0), watchId, canceled: true, compactRevision });
       },
     });
-    this.#watchers.set(watchId, { request, watch, isIdle: true });
-    this.#responses.send({ header, watchId, created: true });
+    const watcher: Watcher = { id: watchId, request, watch, isIdle: true, events: [], revision: 0 };
+    this.#watchers.set(watchId, watcher);
+    this.#send({ header, watchId, created: true });
     watch.resume();
   }
 
   cancel(watchId: bigint): void {
     this.#watchers.get(watchId)?.watch.cancel();
-    if (this.#watchers.delete(watchId))
-      this.#responses.send({ header: this.#header(), watchId, canceled: true });
+    if (this.#watchers.delete(watchId)) this.#send({ header: this.#header(), watchId, canceled: true });
   }
 
   /** A client resumes after the revision of a progress response. So that must never overtake an event. */
   reportProgress(): void {
     const all = [...this.#watchers.values()];
     if (all.length > 0 && all.every((watcher) => this.#isCurrent(watcher)))
-      this.#responses.send({ header: this.#header(), watchId: NO_WATCH });
+      this.#send({ header: this.#header(), watchId: NO_WATCH });
   }
 
   notifyIdle(): void {
     if (!this.#responses.isReady) return;
     for (const [watchId, watcher] of this.#watchers) {
       if (watcher.request.progressNotify && watcher.isIdle && this.#isCurrent(watcher))
-        this.#responses.send({ header: this.#header(), watchId });
+        this.#send({ header: this.#header(), watchId });
       watcher.isIdle = true;
     }
   }
@@ -148,39 +158,61 @@ class Watches {
     return this.#nextId - 1n;
   }
 
-  #sendEvents(watchId: bigint, changes: readonly KeyChange[]): void {
-    const watcher = this.#watchers.get(watchId) as Watcher;
-    const { filters, prevKv, fragment } = watcher.request;
+  /** Sends a response without events, behind all events so far. */
+  #send(response: Response): void {
+    this.#flush();
+    this.#responses.send(response);
+  }
+
+  #gather(watcher: Watcher, changes: readonly KeyChange[], hasMore: boolean): void {
+    const { filters, prevKv } = watcher.request;
     const { NOPUT, NODELETE } = pb.WatchCreateRequest_FilterType;
-    const events = changes
-      .filter(({ current }) => !filters.includes(current === null ? NODELETE : NOPUT))
-      .map((change) => formatEvent(change, prevKv && change.revision > this.#keys.history.compacted));
-    if (events.length === 0) return;
-    watcher.isIdle = false;
-    // Some clients resume after the header's revision, so it must not be ahead of a backlog.
-    const header = this.#member.header(changes.at(-1)?.revision);
-    const parts = fragment ? splitEvents(events) : [events];
-    for (const part of parts)
-      this.#responses.send({ header, watchId, events: part, fragment: part !== parts.at(-1) });
+    for (const change of changes) {
+      watcher.revision = change.revision;
+      if (filters.includes(change.current === null ? NODELETE : NOPUT)) continue;
+      const event = shareEvent(change, prevKv && change.revision > this.#keys.history.compacted);
+      watcher.events.push(event);
+      watcher.isIdle = false;
+      this.#gatheredBytes += event.length;
+    }
+    if (hasMore || watcher.events.length === 0) return void this.#gathered.delete(watcher);
+    if (this.#gathered.size === 0) afterThisTurn(() => this.#flush());
+    this.#gathered.add(watcher);
+    if (this.#gatheredBytes >= GATHERED_BYTES) this.#flush();
+  }
+
+  #flush(): void {
+    for (const { id, request, events, revision } of this.#gathered) {
+      // Some clients resume after the header's revision, so it must not be ahead of a backlog.
+      const header = this.#member.header(revision);
+      const parts = request.fragment ? splitEvents(events) : [events];
+      for (const part of parts)
+        this.#responses.sendEncoded(encodeEvents(header, id, part, part !== parts.at(-1)));
+      events.length = 0;
+    }
+    this.#gathered.clear();
+    this.#gatheredBytes = 0;
   }
 }
 
-function formatEvent({ key, revision, previous, current }: KeyChange, withPrevious: boolean) {
-  const prevKv = withPrevious && previous !== null ? formatKeyValue(previous) : undefined;
-  if (current !== null) return { type: pb.Event_EventType.PUT, kv: formatKeyValue(current), prevKv };
-  const kv = { key: formatKey(key), value: new Uint8Array(), modRevision: BigInt(revision) };
-  return { type: pb.Event_EventType.DELETE, kv, prevKv };
+const ENCODED = {
+  plain: new WeakMap<KeyChange, Uint8Array>(),
+  withPrevious: new WeakMap<KeyChange, Uint8Array>(),
+};
+
+/** Encodes a change once for all watches that get it together. */
+function shareEvent(change: KeyChange, withPrevious: boolean): Uint8Array {
+  const encoded = withPrevious ? ENCODED.withPrevious : ENCODED.plain;
+  const event = encoded.get(change) ?? encodeEvent(change, withPrevious);
+  encoded.set(change, event);
+  return event;
 }
 
-/** About the size of an event without its keys and values. */
-const EVENT_BYTES = 80;
-
-function splitEvents(events: readonly Event[]): Event[][] {
-  const parts: Event[][] = [];
+function splitEvents(events: readonly Uint8Array[]): Uint8Array[][] {
+  const parts: Uint8Array[][] = [];
   let bytesLeft = 0;
   for (const event of events) {
-    const { kv, prevKv } = event;
-    const bytes = EVENT_BYTES + 2 * kv.key.length + kv.value.length + (prevKv?.value.length ?? 0);
+    const bytes = event.length;
     if (bytes > bytesLeft) {
       parts.push([]);
       bytesLeft = FRAGMENT_BYTES;

@@ -86,7 +86,7 @@ export function readInSlices<T>(node: ServedNode, work: Sliced<T>): Promise<T> {
   return node.keys.reads.run(unlessRestoring(node, work));
 }
 
-function* unlessRestoring<T>(node: ServedNode, work: Sliced<T>): Sliced<T> {
+export function* unlessRestoring<T>(node: ServedNode, work: Sliced<T>): Sliced<T> {
   if (node.status().isRestoring) throw failure(RESTORING);
   return yield* work;
 }

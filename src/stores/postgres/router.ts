@@ -1,5 +1,4 @@
 import { Subject } from 'rxjs';
-import { lengthen } from '../../../machines/long-strings.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -141,8 +140,8 @@ export class Router {
 
   /** Handles a batch of messages from another worker. */
   receive(lines: readonly Line[], from: string): void {
-    for (const { text, strings = [] } of this.progress.take(lines)) {
-      const message = JSON.parse(strings.length === 0 ? text : lengthen({ text, strings })) as Message;
+    for (const { text } of this.progress.take(lines)) {
+      const message = JSON.parse(text) as Message;
       if (message.type === 'request') this.#serve(from, message);
       else if (message.type === 'answer') this.#onAnswer(message);
       else if (message.type === 'moved') this.#onMoved(from, message.number);

@@ -272,6 +272,19 @@ it('counts the remaining keys for each page of a list, while its keys change', a
   expect((await readAfter(109, { revision, min_mod_revision: 50 })).kvs).toHaveLength(10);
 });
 
+it('returns a response of many slices unchanged, over gRPC and the gateway', async () => {
+  const { client, node } = await start();
+  const values = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(n === 7 ? 70_000 : 1500));
+  for (const [n, value] of values.entries()) node.write(`${100 + n}`, value);
+  const request = {
+    success: [{ request_txn: { success: [{ request_range: ALL }] } }, { request_range: { key } }],
+  };
+  const response = await client.call('kv/txn', request);
+  const { kvs } = response.responses[0].response_txn.responses[0].response_range;
+  expect(kvs.map((kv: { value: string }) => JSON.parse(atob(kv.value)))).toEqual(values);
+  expect(await client.post('kv/txn', request)).toMatchObject(response);
+});
+
 it('names the replacement of a call that it does not serve', async () => {
   const { client } = await start();
   const asIs = (bytes: Buffer) => bytes;

@@ -1,0 +1,111 @@
+import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack';
+import type { Json } from '../../machines/json.ts';
+import type { Bytes } from '../../machines/keys/values.ts';
+import { isBytes } from './key-bytes.ts';
+
+/**
+ * The encoding of records on disk, and of messages between served nodes. A value without long strings is JSON text.
+ * Any other is a MessagePack array, in which each long string is copied byte for byte, without escapes or Base64:
+ *
+ *     {"key":"a","value":"(2,000 bytes)"}   is   ['{"key":"a","value":""}', [1], [(2,000 bytes)]]
+ *
+ * The numbers say which strings of the JSON they are. The rest stays JSON, because MessagePack's codecs do not return
+ * every JSON value unchanged, and are no faster than V8's parser.
+ */
+type Packed = readonly [json: string, positions: readonly number[], strings: readonly Uint8Array[]];
+
+/** From this length on, copying a string is faster than escaping it. */
+const LONG = 512;
+/** How an array of three begins. No JSON text does. */
+const PACKED_MARK = 0x93;
+/** Results share buffers of this size, because an allocation takes longer than a copy. */
+const BUFFER_BYTES = 256 * 1024;
+
+const packr = new Packr({ useRecords: false });
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+/** Undefined in a browser, where the simulator also runs. */
+const NodeBuffer = globalThis.Buffer as typeof Buffer | undefined;
+
+/**
+ * Encodes a value.
+ * @param headBytes leaves so much room, up to 255 bytes, at the start of a result in bytes
+ */
+export function pack(value: Json, headBytes = 0): string | Uint8Array {
+  const positions: number[] = [];
+  const strings: Uint8Array[] = [];
+  let position = -1;
+  const rest = mapStrings(value, (text) => {
+    position += 1;
+    if (text.length < LONG || !isBytes(text)) return text;
+    positions.push(position);
+    strings.push(NodeBuffer?.from(text, 'latin1') ?? Uint8Array.from(text, (unit) => unit.charCodeAt(0)));
+    return '';
+  });
+  const json = JSON.stringify(rest);
+  if (strings.length === 0) return json;
+  const bytes: Uint8Array = packr.pack(
+    [json, positions, strings] satisfies Packed,
+    RESERVE_START_SPACE | headBytes,
+  );
+  // msgpackr would size all later buffers for the largest value that it has ever written.
+  if (NodeBuffer !== undefined && bytes.buffer.byteLength !== BUFFER_BYTES)
+    packr.useBuffer(NodeBuffer.allocUnsafeSlow(BUFFER_BYTES));
+  return bytes;
+}
+
+/** Decodes a result of `pack`, from the byte `start` on; text must be UTF-8. Returns undefined if it is malformed. */
+export function unpack(bytes: Uint8Array, start = 0): Json | undefined {
+  try {
+    if (bytes[start] !== PACKED_MARK) return JSON.parse(decodeText(bytes, start)) as Json;
+    const [json, positions, strings] = packr.unpack(bytes, { start }) as Packed;
+    let position = -1;
+    let taken = 0;
+    const value = mapStrings(JSON.parse(json) as Json, (text) => {
+      position += 1;
+      return position === positions[taken] ? decodeBytes(strings[taken++] as Uint8Array) : text;
+    });
+    return taken === strings.length ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Replaces the strings of a value, in the order of its JSON text. It copies only the parts that change. */
+function mapStrings(value: Json, replace: (text: string) => string): Json {
+  if (typeof value === 'string') return replace(value);
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) {
+    let copy: Json[] | undefined;
+    for (let i = 0; i < value.length; i += 1) {
+      const element = mapStrings(value[i], replace);
+      if (element === value[i]) continue;
+      copy ??= value.slice();
+      copy[i] = element;
+    }
+    return copy ?? value;
+  }
+  const members = value as { readonly [name: string]: Json };
+  let copy: { [name: string]: Json } | undefined;
+  for (const name in members) {
+    const before = members[name] as Json;
+    const member = mapStrings(before, replace);
+    if (member === before) continue;
+    copy ??= { ...members };
+    copy[name] = member;
+  }
+  return copy ?? value;
+}
+
+function decodeText(bytes: Uint8Array, start: number): string {
+  return asBuffer(bytes)?.toString('utf8', start) ?? decoder.decode(bytes.subarray(start));
+}
+
+function decodeBytes(bytes: Uint8Array): Bytes {
+  return (
+    asBuffer(bytes)?.toString('latin1') ?? Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
+  );
+}
+
+function asBuffer(bytes: Uint8Array): Buffer | undefined {
+  return NodeBuffer?.isBuffer(bytes) ? bytes : NodeBuffer?.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
