@@ -65,10 +65,18 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
       invariant(
         this.schedule.nowMs < untilMs,
         `all nodes hold the same within ${CONVERGENCE_LIMIT_MS} ms after healing`,
-        () => this.snapshots(),
+        () => this.#describeDisagreement(),
       );
       yield until(this.schedule.nowMs + PROBE_MS);
     }
+  }
+
+  #describeDisagreement(): string {
+    const stopped = this.survivors.find(({ isRunning }) => !isRunning);
+    if (stopped !== undefined) return `${stopped.name} does not run`;
+    const snapshots = this.snapshots();
+    const other = snapshots.findIndex((snapshot) => snapshot !== snapshots[0]);
+    return `${this.survivors[0]?.name} and ${this.survivors[other]?.name} still hold different data`;
   }
 
   protected *readEverything(): Phase {
