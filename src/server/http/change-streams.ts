@@ -19,11 +19,10 @@ import type { ServedNode } from '../../stores/raft/served-node.ts';
 
 type ChangeSource = Pick<ServedNode, 'actors' | 'status'>;
 
-/** The part of an HTTP response that a stream uses. */
+/** The part of an HTTP response that a stream uses. It disconnects a client that stops reading. */
 export type EventSink = {
   readonly destroyed: boolean;
-  readonly writableEnded: boolean;
-  /** Returns false when the writer should wait for `drain`. */
+  /** Returns false when the writer should wait for `drain`, which never comes after the end. */
   write(text: string): boolean;
   on(event: 'drain' | 'close', listener: () => void): unknown;
   end(): unknown;
@@ -43,7 +42,7 @@ const RECONNECT_MS = 1000;
 /** Adapts an HTTP response to write changes as server-sent events. `cursorOf` converts a log index to an event id. */
 export function asEvents(response: EventSink, cursorOf: (index: number) => string = String): ChangeSink {
   let hasBegun = false;
-  const write = (text: string) => response.destroyed || response.writableEnded || response.write(text);
+  const { write } = response;
   return {
     change: (index, data) => write(`id: ${cursorOf(index)}\ndata: ${data}\n\n`),
     // Browsers do not dispatch an event without data, but they remember its id and resume from there.
@@ -143,7 +142,7 @@ export class ChangeStreams {
     merge(
       this.#observeChanges(key).pipe(tap((change) => stream.offer(change))),
       this.#keepAlives.pipe(tap(() => stream.keepAlive())),
-      this.#ends.pipe(tap(() => stream.end())),
+      this.#ends.pipe(tap(() => response.end())),
     )
       .pipe(takeUntil(closed))
       .subscribe({ complete: () => (this.#size -= 1) });
@@ -187,8 +186,6 @@ class ChangeStream {
   #index: number;
   /** True while the response buffer is full and the stream is waiting for `drain`. */
   #isBehind = false;
-  /** True if the response buffer has been full since the last keep-alive. The next keep-alive then disconnects. */
-  #isStuck = false;
 
   constructor(
     response: ChangeSink,
@@ -207,7 +204,6 @@ class ChangeStream {
   start(): void {
     this.#response.on('drain', () => {
       this.#isBehind = false;
-      this.#isStuck = false;
       unlessDamaged(() => this.#catchUp());
     });
     this.#isBehind = !this.#response.progress(this.#index);
@@ -220,20 +216,10 @@ class ChangeStream {
   }
 
   keepAlive(): void {
-    if (this.#isStuck) this.#response.destroy();
-    if (this.#isBehind) {
-      this.#isStuck = true;
-      return;
-    }
+    if (this.#isBehind) return;
     // Report the latest index, so that a client whose keys rarely change still has a recent index to resume from.
     this.#index = Math.max(this.#index, this.#history.latest);
     this.#isBehind = !this.#response.progress(this.#index);
-  }
-
-  end(): void {
-    // A graceful end would wait forever for a client that does not read.
-    if (this.#isBehind) this.#response.destroy();
-    else this.#response.end();
   }
 
   /** Sends missed changes until the client is up to date, or the response buffer is full. */

@@ -33,24 +33,20 @@ export class KeyStreams {
     const response = begin();
     if (response === null) return;
     const events = asEvents(response);
-    let flow: 'open' | 'full' | 'stuck' = events.progress(after) ? 'open' : 'full';
+    let hasRoom = events.progress(after);
     const watch = this.#node.keys.watches.open(range, after, {
-      isReady: () => flow === 'open' && !response.destroyed && !response.writableEnded,
+      isReady: () => hasRoom,
       send(changes, hasMore) {
-        if (response.destroyed || response.writableEnded) return;
-        if (!response.write(formatChanges(changes, hasMore, isSingleKey(range)))) flow = 'full';
+        hasRoom = response.write(formatChanges(changes, hasMore, isSingleKey(range)));
       },
       onCompacted: () => response.destroy(),
     });
     const beats = this.#beats.subscribe((goesOn) => {
-      if (flow === 'full' && goesOn) flow = 'stuck';
-      // A graceful end would wait forever for a client that does not read.
-      else if (flow !== 'open') response.destroy();
-      else if (!goesOn) response.end();
-      else if (watch.isSynced && !events.progress(this.#node.status().revision)) flow = 'full';
+      if (!goesOn) response.end();
+      else if (hasRoom && watch.isSynced) hasRoom = events.progress(this.#node.status().revision);
     });
     response.on('drain', () => {
-      flow = 'open';
+      hasRoom = true;
       watch.resume();
     });
     response.on('close', () => {

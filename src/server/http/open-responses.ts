@@ -2,6 +2,7 @@ import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError } from '../../actors/model/errors.ts';
+import { NamedTimers } from '../../host/clock.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
 import type { Limits } from './limits.ts';
@@ -11,6 +12,8 @@ import type { Limits } from './limits.ts';
  * cannot starve the others.
  */
 const MAX_PIPELINED = 1000;
+/** How long a client has to read the rest of a stream that has ended. A shutdown waits for that. */
+const ENDING_MS = 2000;
 
 /** Counts the HTTP requests in flight, and limits the total memory of the responses buffered for slow clients. */
 export class OpenResponses {
@@ -77,38 +80,44 @@ export class OpenResponses {
 
   /**
    * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
+   * @param stuckMs the client is disconnected if the buffer stays full for this long; null for never
    * @returns a sink whose buffered bytes count towards the `unreadBytes` limit; null if the connection is closed
    * @throws HttpError 429 if all stream slots are taken
    */
-  stream(response: ServerResponse): EventSink | null {
+  stream(response: ServerResponse, stuckMs: number | null = 2 * this.#limits.keepAliveMs): EventSink | null {
     const { socket } = response.req;
     if (this.#connections.get(socket)?.at(-1) !== response) socket.destroy();
     if (socket.destroyed) return null;
     this.takeStreamSlot(response);
     this.#streaming.add(socket);
-    response.on('drain', () => this.#release(response));
+    const timers = new NamedTimers();
+    const destroy = () => socket.destroy();
+    response.once('close', () => timers.clearAll());
+    response.on('drain', () => {
+      timers.clear('stuck');
+      this.#release(response);
+    });
     return {
       get destroyed() {
         return socket.destroyed;
       },
-      get writableEnded() {
-        return response.writableEnded;
-      },
       write: (text) => {
-        if (response.writableEnded) return false;
+        if (response.writableEnded || socket.destroyed) return false;
+        const wasFull = response.writableNeedDrain;
         if (response.write(this.#bytesOf(text))) return true;
+        if (!wasFull && stuckMs !== null) timers.set('stuck', stuckMs, destroy);
         // Node.js buffers writes until the next tick. Flush now, to count only the bytes that remain unsent.
         socket.uncork();
         if (response.writableLength > 0) this.reserve(response, response.writableLength);
         return false;
       },
       on: (event, listener) => response.on(event, listener),
-      end: () => {
+      end() {
+        if (response.writableEnded || socket.destroyed) return;
+        timers.set('ending', ENDING_MS, destroy);
         response.end();
-        // The connection closes when the client has read the rest, which it may never do.
-        if (response.writableLength > 0) socket.setTimeout(this.#limits.requestMs, () => socket.destroy());
       },
-      destroy: () => socket.destroy(),
+      destroy,
     };
   }
 

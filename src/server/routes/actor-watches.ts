@@ -60,7 +60,7 @@ export async function watchOne(
   open({
     ...events,
     change: (at, data) => events.change(at, deltas?.encode(data) ?? data),
-    emit: (event) => response.destroyed || response.writableEnded || response.write(formatProgress(event)),
+    emit: (event) => response.write(formatProgress(event)),
   });
   return reply;
 }
@@ -231,7 +231,7 @@ export async function watchMany(
       response.destroy();
       closeAll();
     }
-    if (response.destroyed || response.writableEnded || !response.write(text)) turns.isFull = true;
+    if (!response.write(text)) turns.isFull = true;
   };
   const refuse = (actor: number, { status, body }: HttpError) =>
     write(`data: ${JSON.stringify({ actor, status, error: body })}\n\n`);
@@ -285,11 +285,11 @@ export async function watchMany(
         closers.delete(actor);
         if (closers.size === 0) this.end();
       },
-      end: () => response.writableEnded || response.end(),
+      end: () => response.end(),
       destroy: () => response.destroy(),
     });
   }
-  if (closers.size === 0 && !response.writableEnded) response.end();
+  if (closers.size === 0) response.end();
   return reply;
 }
 

@@ -30,7 +30,7 @@ export function addTraceRoute(
         if (request.method !== 'GET') return reply.send();
         if (closing.aborted) throw unavailable('this node is shutting down');
         const { raw } = reply;
-        const sink = routes.openResponses.stream(raw);
+        const sink = routes.openResponses.stream(raw, null);
         reply.hijack();
         if (sink === null) return reply;
         raw.writeHead(200, {

@@ -19,8 +19,6 @@ type Stream = {
   index: number;
   /** True while the sink's write buffer is full. Sending resumes on the sink's `drain` event. */
   isBehind: boolean;
-  /** True if the write buffer has stayed full since the last keep-alive. The next keep-alive then closes the stream. */
-  isStuck: boolean;
   /** True once a sink that needs only states has got a step. It then gets no step that keeps the state. */
   skipsRepeats?: boolean;
   /** The actor's summary at the latest call of `wake`. */
@@ -77,7 +75,7 @@ export class StepStreams {
     const index = after ?? check.position;
     if (this.#isClosed) throw unavailable('this node is shutting down');
     if (after !== null && !check.is_complete) throw changesGone(index);
-    return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false, isStuck: false }) };
+    return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false }) };
   }
 
   /**
@@ -111,7 +109,7 @@ export class StepStreams {
     this.size += 1;
     sink.on('close', () => this.#remove(stream));
     sink.on('drain', () => {
-      Object.assign(stream, { isBehind: false, isStuck: false });
+      stream.isBehind = false;
       this.wake(name);
     });
     stream.isBehind = !sink.progress(stream.index);
@@ -126,10 +124,7 @@ export class StepStreams {
 
   #end(stream: Stream): void {
     this.#remove(stream);
-    // If the write buffer is full, destroy the connection. A graceful close would hang if the client has stopped
-    // reading.
-    if (stream.isBehind) stream.sink.destroy();
-    else stream.sink.end();
+    stream.sink.end();
   }
 
   #fail(stream: Stream, error: HttpError): void {
@@ -243,7 +238,7 @@ export class StepStreams {
 
   /**
    * Schedules periodic keep-alive messages on all streams. A stream is closed instead if the database is unavailable,
-   * if steps that it needs were deleted, or if its client has stopped reading.
+   * or if steps that it needs were deleted.
    */
   #keepAliveAfter(delayMs: number): void {
     const keepAlive = async () => {
@@ -253,8 +248,7 @@ export class StepStreams {
         const checks = await this.#check(chunk).catch(orNothing);
         for (const [position, { stream, index }] of chunk.entries()) {
           const check = checks[position];
-          if (stream.isStuck || !check?.is_complete) this.#end(stream);
-          else if (stream.isBehind) stream.isStuck = true;
+          if (!check?.is_complete) this.#end(stream);
           else if (this.#isReady(stream)) {
             // If the stream has no steps left to send, advance its cursor. Otherwise, when an actor stays idle for a
             // long time, the cursor would become too old for the client to resume from after a reconnect.

@@ -138,6 +138,14 @@ describe('watching keys', () => {
     expect((await watch('/kv/a', 'x')).status).toBe(400);
   });
 
+  it('disconnects a client that stops reading, although the history still has its changes', async () => {
+    server = await startServer({ limits: { keepAliveMs: 20 } });
+    const response = await fetch(`${server.url}/kv/a`, { headers: { accept: 'text/event-stream' } });
+    server.node.write('a', 'x'.repeat(16e6));
+    await expect.poll(() => server.node.keys.watches.size, { timeout: 60_000 }).toBe(0);
+    await expect(response.text()).rejects.toThrow();
+  });
+
   it('buffers no more than the history for a client that stops reading, then disconnects it', async () => {
     server = await startServer({ limits: { keepAliveMs: 20 } }, new MemoryNode(4_000_000));
     const abort = new AbortController();
