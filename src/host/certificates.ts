@@ -32,3 +32,8 @@ export function toTrustAnchors(pem: string): string {
     return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----`;
   });
 }
+
+/** Converts a time in a certificate, such as `Mar  2 09:14:07 2026 GMT`, to milliseconds since 1970. */
+export function parseTime(text: string): number {
+  return Date.parse(text);
+}

@@ -15,15 +15,15 @@ import type { Logger } from '../host/log.ts';
 import { RICH_JSON } from '../protocol/rich-json.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { constant, type Live } from '../util/live.ts';
-import { AuditLog } from './audit-log.ts';
-import { NO_CREDENTIALS, type NodeCredentials } from './credential-files.ts';
 import {
   type AccessOptions,
   checkOwnCertificate,
   createOriginCheck,
   createRateLimit,
 } from './http/access.ts';
+import { AuditLog } from './http/audit-log.ts';
 import type { Hook } from './http/authorization.ts';
+import { NO_CREDENTIALS, type NodeCredentials } from './http/credential-files.ts';
 import { callExecutor } from './http/executor-calls.ts';
 import { wantsEvents } from './http/headers.ts';
 import { LIMITS, type Limits } from './http/limits.ts';
@@ -98,8 +98,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     if (checkOrigin(request, reply)) return;
     // Node.js still dispatches buffered requests after their connection has closed.
     if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-    // A supervisor would restart a node that is only busy.
-    if (request.url !== '/health') admit(request);
+    admit(request);
     if (request.url.startsWith('/ready')) checkOwnCertificate(access);
     if (request.headers.accept === RICH_JSON && backend.forwards?.())
       reply.header('actorum-forwarded', 'true');

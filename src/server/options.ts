@@ -15,8 +15,8 @@ import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
-import { CredentialFiles } from './credential-files.ts';
 import type { Authorize } from './http/authorization.ts';
+import { CredentialFiles } from './http/credential-files.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {

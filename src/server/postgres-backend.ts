@@ -21,7 +21,7 @@ import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transpo
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
-import { listAdminTokens } from './credential-files.ts';
+import { listAdminTokens } from './http/credential-files.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
 import { addActorRoutes } from './routes/actor-routes.ts';

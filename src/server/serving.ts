@@ -22,10 +22,10 @@ import { formatHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
-import { AuditLog } from './audit-log.ts';
 import { conflictBackend } from './conflict-backend.ts';
-import { listAdminTokens, selectPeerCredentials } from './credential-files.ts';
 import type { EtcdServer } from './etcd/index.ts';
+import { AuditLog } from './http/audit-log.ts';
+import { listAdminTokens, selectPeerCredentials } from './http/credential-files.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
 import {

@@ -9,7 +9,7 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from 'node:tls';
-import { splitCertificates } from '../host/certificates.ts';
+import { parseTime, splitCertificates } from '../host/certificates.ts';
 import { NamedTimers, wallMs } from '../host/clock.ts';
 import { deriveKey } from '../host/token.ts';
 import type { Live } from '../util/live.ts';
@@ -109,7 +109,7 @@ function closeAtExpiry(socket: TLSSocket): void {
   )
     chain.add(one);
   // An issuer that has expired already is not part of the path that OpenSSL has verified.
-  const ends = [...chain].map((one) => Date.parse(one.valid_to));
+  const ends = [...chain].map((one) => parseTime(one.valid_to));
   const expiryMs = Math.min(...ends.filter((endMs, depth) => depth === 0 || endMs > wallMs()));
   const timers = new NamedTimers();
   const check = () => {

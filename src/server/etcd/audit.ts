@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { isMessage, type Message, type MessageInitShape } from '@bufbuild/protobuf';
-import type { AuditCaller, AuditEntry } from '../audit-log.ts';
+import type { AuditCaller, AuditEntry } from '../http/audit-log.ts';
 import * as pb from './rpc_pb.ts';
 
 export function identifyClient(socket: Socket | undefined): AuditCaller {

@@ -13,8 +13,8 @@ import {
   type Tls,
 } from '../../transport/sockets.ts';
 import { constant, derive, type Live } from '../../util/live.ts';
-import { AuditLog } from '../audit-log.ts';
-import { NO_CREDENTIALS, type NodeCredentials } from '../credential-files.ts';
+import { AuditLog } from '../http/audit-log.ts';
+import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';
 import { LIMITS, type Limits } from '../http/limits.ts';
 import { Calls } from './calls.ts';
 import { createGateway } from './gateway.ts';

@@ -4,10 +4,11 @@ import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError, unavailable } from '../../actors/model/errors.ts';
+import { parseTime } from '../../host/certificates.ts';
 import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
 import { type ClientToken, includesRights, isToken, type Rights } from '../../host/token.ts';
 import type { Live } from '../../util/live.ts';
-import type { NodeCredentials } from '../credential-files.ts';
+import type { NodeCredentials } from './credential-files.ts';
 
 /** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
 
@@ -48,7 +49,7 @@ export function findToken({ credentials }: AccessOptions, request: IncomingMessa
 export function checkOwnCertificate({ credentials }: AccessOptions): void {
   const { tls } = credentials.current;
   if (tls === null) return;
-  const endMs = Date.parse(new X509Certificate(tls.cert).validTo);
+  const endMs = parseTime(new X509Certificate(tls.cert).validTo);
   if (endMs < wallMs()) throw unavailable(`the certificate of this node expired at ${utcText(endMs)}`);
 }
 

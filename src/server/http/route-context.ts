@@ -5,7 +5,7 @@ import type { ActorService } from '../../actors/actor-service.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import type { Rights } from '../../host/token.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import type { AuditEntry } from '../audit-log.ts';
+import type { AuditEntry } from './audit-log.ts';
 import type { Ask, Question } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';
 import type { Operations } from './route-schemas.ts';

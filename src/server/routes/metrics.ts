@@ -10,8 +10,8 @@ import type { DiskUse } from '../../storage/files/disk-space.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { PeerState } from '../../transport/peer-transport.ts';
 import type { Live } from '../../util/live.ts';
-import type { AuditLog } from '../audit-log.ts';
-import { listExpiries, type NodeCredentials } from '../credential-files.ts';
+import type { AuditLog } from '../http/audit-log.ts';
+import { listExpiries, type NodeCredentials } from '../http/credential-files.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 
 /** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */

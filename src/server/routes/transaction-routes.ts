@@ -30,7 +30,7 @@ import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
 import { take } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import type { AuditEntry } from '../audit-log.ts';
+import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';
 import {
   KEY_LIMIT_BYTES,

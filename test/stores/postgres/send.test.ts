@@ -26,6 +26,7 @@ const validate = async ({ n }: { n: unknown }) =>
 const schemas = { events: { NOTE: { '~standard': { version: 1, vendor: 'test', validate } } } };
 const ACTORS = {
   'a/b': createMachine(config as never),
+  wizard: createMachine({ initial: 'first', states: { first: {}, last: { id: 'last', route: {} } } }),
   strict: setup({ schemas } as never).createMachine(config as never) as unknown as AnyStateMachine,
 };
 
@@ -92,6 +93,15 @@ describe.skipIf(!hasPostgres)('send', () => {
     );
     for (const id of ids) await expectSeen(id, range(40));
     await expect.poll(() => sql('select * from $schema.waiting_events'), PATIENT).toEqual([]);
+  });
+
+  it('does not deliver xstate.route to a type that has not allowed it', async () => {
+    const { send, read, client } = await start(1);
+    await client.actor('wizard', 'x').create();
+    await send('wizard', 'x', { type: 'xstate.route', to: '#last' });
+    await expect
+      .poll(() => read('x', 'wizard'), PATIENT)
+      .toMatchObject({ value: 'first', deadLetters: [{}] });
   });
 
   it('keeps an event that comes too early, until a retry delivers it', async () => {

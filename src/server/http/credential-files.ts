@@ -4,13 +4,13 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { exhaustMap, Subject, type Subscription, timer } from 'rxjs';
-import { parseCertificates, toTrustAnchors } from '../host/certificates.ts';
-import { utcText, wallMs } from '../host/clock.ts';
-import type { Logger } from '../host/log.ts';
-import { type ClientToken, parseClientTokens } from '../host/token.ts';
-import type { Credentials, Tls } from '../transport/sockets.ts';
-import type { Live } from '../util/live.ts';
-import { UsageError } from '../util/usage.ts';
+import { parseCertificates, parseTime, toTrustAnchors } from '../../host/certificates.ts';
+import { utcText, wallMs } from '../../host/clock.ts';
+import type { Logger } from '../../host/log.ts';
+import { type ClientToken, parseClientTokens } from '../../host/token.ts';
+import type { Credentials, Tls } from '../../transport/sockets.ts';
+import type { Live } from '../../util/live.ts';
+import { UsageError } from '../../util/usage.ts';
 
 /** The contents of a node's credential files. A field is null if the node has no such file. */
 export type NodeCredentials = {
@@ -127,7 +127,7 @@ export class CredentialFiles implements Live<NodeCredentials> {
     const ca = caFile.parse(toTrustAnchors);
     return certFile.parse((cert) => {
       const isRenewal = this.current.tls !== null && cert !== this.current.tls.cert;
-      if (isRenewal && (wallMs() < Date.parse(leaf.validFrom) || wallMs() > Date.parse(leaf.validTo)))
+      if (isRenewal && (wallMs() < parseTime(leaf.validFrom) || wallMs() > parseTime(leaf.validTo)))
         throw new Error(`the certificate is valid only from ${leaf.validFrom} to ${leaf.validTo}`);
       // OpenSSL has further demands, such as the length of a key. They must fail here, and not in a listener.
       createSecureContext({ cert, key, ca });
@@ -209,11 +209,11 @@ export function selectPeerCredentials({ tls, tokens }: NodeCredentials): Credent
 type Expiry = { readonly option: Option; readonly startMs: number; readonly endMs: number };
 
 export function listExpiries({ tls, etcdClientCa }: NodeCredentials): readonly Expiry[] {
-  const endOf = ({ validTo }: X509Certificate) => Date.parse(validTo);
+  const endOf = ({ validTo }: X509Certificate) => parseTime(validTo);
   const describe = (option: Option, pem: string | null = null) => {
     if (pem === null) return [];
     const first = parseCertificates(pem).reduce((a, b) => (endOf(b) < endOf(a) ? b : a));
-    return [{ option, startMs: Date.parse(first.validFrom), endMs: endOf(first) }];
+    return [{ option, startMs: parseTime(first.validFrom), endMs: endOf(first) }];
   };
   return [
     ...describe('tls.cert', tls?.cert),
