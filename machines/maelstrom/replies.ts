@@ -119,6 +119,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'read_lease_ok':
     case 'compact_ok':
     case 'expire_keys_ok':
+    case 'audit_ok':
     case 'restore_ok':
     case 'step_attempt':
       return { type: outcome.type };

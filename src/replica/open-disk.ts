@@ -8,7 +8,7 @@ import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
 import { CheckedRecords } from '../storage/records.ts';
 import { type Found, recover } from '../storage/recovery.ts';
-import { StorageError } from '../storage/storage-error.ts';
+import { diverged, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
@@ -148,6 +148,8 @@ export async function openStorage(
 ): Promise<NodeStorage | null> {
   try {
     const accept: Accept = (superblock) => {
+      const { divergedAt } = superblock.counters;
+      if (typeof divergedAt === 'number') throw diverged(divergedAt);
       checkWorkload(superblock, workload);
       return check?.(superblock);
     };

@@ -117,16 +117,21 @@ export type SnapshotReader = {
    */
   scan(prefix: string, from: string): Iterable<ScannedItem>;
   /**
-   * Reads about `maxBytes` of items, and at least one, in ascending order of their keys. Keys above 400 bytes with
+   * Reads about `maxBytes` of items, or fewer among many removed ones, in ascending order of their keys. Keys above 400 bytes with
    * the same beginning have another order, which is the same on all nodes.
    * @param after the last key of the previous chunk; null for the first chunk
-   * @returns `next`: the last key of this chunk; null if it is the last one
+   * @returns `next`: the key at which this chunk ends; null if it is the last one
    * @throws StorageError when a record is damaged
    */
   read(
     after: string | null,
     maxBytes: number,
   ): { readonly items: readonly StateItem[]; readonly next: string | null };
+  /**
+   * Yields all items in small chunks, between which the caller may pause.
+   * @throws StorageError when a record is damaged, or at the end if one is missing
+   */
+  readAll(): Iterable<readonly StateItem[]>;
   close(): void;
 };
 

@@ -215,13 +215,13 @@ export class DurableDisk<V> implements Disk {
       this.#timers.set('idle disk', BUSY_MS, this.#onIdle);
     }
     this.#failing(() => this.#contents.slice(draft));
-    if (this.#failure !== null) return;
     // Earlier commits are durable, and with them the removals that they have taken.
     if (this.#isScrubbed?.()) {
       this.#isScrubbed = null;
       this.#contents.endScrub();
     }
-    const taken = this.#garbage.take(REMOVALS_MAX * this.#contents.slicesIn(draft));
+    const taken = this.#failing(() => this.#garbage.take(REMOVALS_MAX * this.#contents.slicesIn(draft)));
+    if (taken === undefined || this.#failure !== null) return;
     const removals = Array.from(taken, (key): Put<V> => [key, null]);
     const { puts, head } = this.#contents.close(draft, removals, this.#isFirst);
     this.#isFirst = false;
@@ -255,18 +255,18 @@ export class DurableDisk<V> implements Disk {
     this.#committing = null;
     this.#durable = head;
     this.#contents.settled(draft.batch);
-    this.#garbage.add(draft.settledGarbage);
+    this.#callbacks.add(draft.callbacks, null);
+    this.#failing(() => this.#garbage.add(draft.settledGarbage));
     if (draft.stateGarbage.length > 0) {
       this.#stillRead.push({ batch: draft.batch, garbage: draft.stateGarbage });
       this.#release();
     }
-    this.#callbacks.add(draft.callbacks, null);
   }
 
   /** Runs a change of the contents. A damaged record in its way is a failure of the disk. */
-  #failing(change: () => void): void {
+  #failing<R>(change: () => R): R | undefined {
     try {
-      change();
+      return change();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       this.#fail({ kind: 'damaged', text: error.message });
@@ -291,7 +291,8 @@ export class DurableDisk<V> implements Disk {
       next !== undefined && next.batch <= oldest;
       next = this.#stillRead[0]
     ) {
-      this.#garbage.add(next.garbage);
+      const { garbage } = next;
+      this.#failing(() => this.#garbage.add(garbage));
       this.#stillRead.shift();
     }
   }

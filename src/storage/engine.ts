@@ -18,9 +18,10 @@ export const MAX_KEY_BYTES = 500;
 /** A change of one key: its new value, or null for its removal. */
 export type Put<V> = readonly [key: Key, value: V | null];
 
+/** A read of a range throws `StorageError` rather than return a damaged key, or miss a record because of one. */
 export type Engine<V> = {
   get(key: Key): V | null;
-  /** The record with the greatest key in [from, to); null if there is none. */
+  /** The record with the greatest key in [from, to); null if there is none. It may read all keys of the range. */
   last(from: Key, to: Key): readonly [key: Key, value: V] | null;
   /** The records in [from, to), in ascending order. The caller must finish the iteration before the next commit. */
   range(from: Key, to: Key): Iterable<readonly [key: Key, value: V]>;

@@ -102,7 +102,10 @@ export function checkFormat<V>(engine: Engine<V>, codec: Codec<V>): void {
 
 /** Whether the engine contains only superblocks. */
 export function isOtherwiseEmpty<V>(engine: Engine<V>): boolean {
-  return (['L', 'S', 'I'] as const).every((kind) => engine.last(allOf(kind).from, allOf(kind).to) === null);
+  return (['L', 'S', 'I'] as const).every((kind) => {
+    const [first] = engine.keys(allOf(kind).from, allOf(kind).to);
+    return first === undefined;
+  });
 }
 
 /**

@@ -40,3 +40,12 @@ export function damaged(fault: string): StorageError {
     `acknowledged data is lost ("npx actorum inspect-data" lists all damage); ${RESTORE}`,
   );
 }
+
+/** The error of a node whose audit at this log index has given another hash than that of the majority. */
+export function diverged(index: number): StorageError {
+  return new StorageError(
+    'damaged',
+    `the data of this node differs from that of the majority at index ${index}`,
+    RESTORE,
+  );
+}

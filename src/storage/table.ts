@@ -19,11 +19,20 @@ import type { Codec } from './records.ts';
 import { damaged } from './storage-error.ts';
 import { isValid, type Superblock, type Tally, type Validity } from './superblock.ts';
 
-/** The latest valid version of each name in a range of a table, removals included. */
+/** `readAll` yields chunks of about this size. A chunk of `read` also ends when it has skipped so much. */
+const CHUNK_BYTES = 128 * 1024;
+/** What a skipped record counts for, besides its size. */
+const SKIPPED_BYTES = 64;
+
+/**
+ * The latest valid version of each name in a range of a table, removals included.
+ * @param withInvalid also yields one version of each name that has no valid one
+ */
 export function* latestVersions<V>(
   engine: Engine<V>,
   { from, to }: KeyRange,
   validity: Validity,
+  withInvalid = false,
 ): Iterable<readonly [key: Key, value: V]> {
   let latest: readonly [key: Key, value: V] | null = null;
   let place = '';
@@ -31,7 +40,7 @@ export function* latestVersions<V>(
     const key = record[0];
     if (!key.startsWith(place) || place === '') {
       if (latest !== null) yield latest;
-      latest = null;
+      latest = withInvalid ? record : null;
       place = placeOf(key);
     }
     if (isValid(batchOf(key), validity)) latest = record;
@@ -72,6 +81,8 @@ function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, va
   return content as unknown as ScannedItem;
 }
 
+type Chunk = ReturnType<SnapshotReader['read']>;
+
 /**
  * Reads the state at a checkpoint. The disk keeps this state until the reader is closed.
  * @param close called when the reader is closed
@@ -85,30 +96,57 @@ export function openState<V>(
 ): SnapshotReader {
   const table = stateTable(state.generation);
   /** Verifies a read from the beginning to the end; null if chunks are read in another order. */
-  let audit: Audit | null = null;
+  let runningAudit: Audit | null = null;
   /** The key after which the next chunk must begin for that. */
-  let next: string | null = null;
+  let expected: string | null = null;
 
-  function read(after: string | null, maxBytes: number): ReturnType<SnapshotReader['read']> {
-    if (after === null) audit = new Audit();
-    else if (after !== next) audit = null;
+  /**
+   * An item of a later checkpoint counts as removed, so that a reader can pause between any number of those. Returns
+   * null for an incomplete record of an aborted checkpoint.
+   */
+  function openVersion(record: readonly [key: Key, value: V]): ScannedItem | null {
+    if (isValid(batchOf(record[0]), state)) return openItemRecord(codec, record);
+    const content = codec.open(...record);
+    return Array.isArray(content) ? [content[0] as string, undefined] : null;
+  }
+
+  function readChunk(after: string | null, maxBytes: number, audit: Audit | null): Chunk {
     const items: StateItem[] = [];
-    let bytes = 0;
-    for (const record of latestVersions(engine, following(table, after), state)) {
-      const size = codec.bytes(record[1]);
-      if (items.length > 0 && bytes + size > maxBytes) {
-        next = (items.at(-1) as StateItem)[0];
-        return { items, next };
-      }
-      const item = readItemRecord(codec, record);
+    let [bytes, skippedBytes] = [0, 0];
+    for (const record of latestVersions(engine, following(table, after), state, true)) {
+      const item = openVersion(record);
       if (item === null) continue;
+      const size = codec.bytes(record[1]);
+      if (item[1] === undefined) {
+        skippedBytes += SKIPPED_BYTES + size;
+        if (skippedBytes > CHUNK_BYTES) return { items, next: item[0] };
+        continue;
+      }
+      if (items.length > 0 && bytes + size > maxBytes) return { items, next: (items.at(-1) as StateItem)[0] };
       bytes += size;
-      items.push(item);
+      items.push(item as StateItem);
       audit?.see(codec.fingerprint(record[1]));
     }
     audit?.expect(`the state at index ${checkpoint.index}`, state);
-    audit = null;
     return { items, next: null };
+  }
+
+  function read(after: string | null, maxBytes: number): Chunk {
+    if (after === null) runningAudit = new Audit();
+    else if (after !== expected) runningAudit = null;
+    const chunk = readChunk(after, maxBytes, runningAudit);
+    expected = chunk.next;
+    return chunk;
+  }
+
+  function* readAll(): Iterable<readonly StateItem[]> {
+    const audit = new Audit();
+    let after: string | null = null;
+    do {
+      const chunk = readChunk(after, CHUNK_BYTES, audit);
+      yield chunk.items;
+      after = chunk.next;
+    } while (after !== null);
   }
 
   function get(name: string): Json | undefined {
@@ -123,19 +161,19 @@ export function openState<V>(
     const unsorted: ScannedItem[] = [];
     const sorted = () => unsorted.splice(0).sort(([a], [b]) => (a < b ? -1 : 1));
     let beginning: string | null = null;
-    for (const record of latestVersions(engine, namesFrom(table, prefix, from), state)) {
+    for (const record of latestVersions(engine, namesFrom(table, prefix, from), state, true)) {
       const own = longBeginningOf(table, record[0]);
       if (own !== beginning) yield* sorted();
       beginning = own;
-      const item = openItemRecord(codec, record);
-      if (item[0] < from || !item[0].startsWith(prefix)) continue;
+      const item = openVersion(record);
+      if (item === null || item[0] < from || !item[0].startsWith(prefix)) continue;
       if (own === null) yield item;
       else unsorted.push(item);
     }
     yield* sorted();
   }
 
-  return { checkpoint, count: state.count, get, scan, read, close };
+  return { checkpoint, count: state.count, get, scan, read, readAll, close };
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */

@@ -69,6 +69,9 @@ export class VolatileDisk implements Disk {
         }
       },
       read: (after, maxBytes) => readChunk(state, after, maxBytes),
+      *readAll() {
+        for (const item of state.entries()) yield [item];
+      },
       close() {},
     };
   }

@@ -80,8 +80,9 @@ it.each(['deletion', ...soakOnly('revocation')])(
 it('a backup can pause while it passes deleted keys, and has no lines for them', async () => {
   const items = new StateItems();
   for (let number = 0; number < 1000; number += 1) items.set(`kv/${number}`, undefined);
+  items.set('kv/last', [1, 'kept', 1, 1]);
   const header = { version: 1, cluster: 'test', index: 1, time: 0 };
   const pieces: string[] = [];
   for await (const piece of formatBackup(header, backupPages(items.freeze()))) pieces.push(piece);
-  expect(pieces.slice(1, -1)).toEqual(['', '']);
+  expect(pieces.slice(1, 4)).toEqual(['', '', expect.stringContaining('kept')]);
 });

@@ -108,6 +108,11 @@ export class EmbeddedCluster {
     if (failure !== null) throw new Error(`${id} is not running: ${failure}`);
   }
 
+  /** A running node of the Raft store. */
+  node(id: string): NetworkNode {
+    return this.#nodes.get(id)?.node as NetworkNode;
+  }
+
   /** Why a node has halted; null if it has not. */
   failure(id: string): string | null {
     return this.#nodes.get(id)?.node?.failure ?? null;

@@ -64,6 +64,19 @@ describe('a checkpoint that takes many commits', () => {
     expect(Math.max(...commit.mock.calls.map(([puts]) => puts.length))).toBeLessThan(MANY);
   });
 
+  it('lets a reader of the one before it pause among its new items', () => {
+    const { engine, disk } = begun();
+    const reader = disk.openSnapshot() as SnapshotReader;
+    disk.checkpoint(
+      at(2),
+      Array.from({ length: 20 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)]),
+      () => {},
+    );
+    finish(engine);
+    expect(Array.from(reader.readAll(), (chunk) => chunk.length)).toEqual([0, MANY]);
+    expect(shown(reader)).toEqual({ old: MANY });
+  });
+
   it('becomes visible only when it is complete', () => {
     const { engine, disk } = begun();
     disk.checkpoint(at(3), items('new'), () => {});

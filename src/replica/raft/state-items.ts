@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import type { Json } from '../../../machines/json.ts';
+import type { StateItem } from '../../../machines/raft/types.ts';
 import {
   type DiskFailure,
   readChangedValue,
@@ -165,6 +166,7 @@ export class StateItems {
       peek: read,
       scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
       reportDamage: (error) => this.reportDamage(error),
+      readAll: () => this.#readAll(layers, checkpoint),
       close: () => release(checkpoint),
     };
   }
@@ -247,6 +249,22 @@ export class StateItems {
     }
   }
 
+  *#readAll(
+    layers: readonly SortedMap<Change>[],
+    checkpoint: SharedCheckpoint | null,
+  ): Iterable<readonly StateItem[]> {
+    try {
+      for (const chunk of checkpoint?.reader.readAll() ?? [])
+        yield chunk.filter(([name]) => findChange(layers, name) === undefined);
+    } catch (error) {
+      throw this.reportDamage(error);
+    }
+    const changes: ScannedItem[] = [];
+    for (const change of this.#scan<Json>(layers, null, '', ''))
+      if (changes.push(change) === READ_AHEAD.maxItems) yield [...existing(changes.splice(0))];
+    yield [...existing(changes)];
+  }
+
   #read(checkpoint: SharedCheckpoint | null, name: string): Json | undefined {
     try {
       return checkpoint?.reader.get(name);
@@ -291,7 +309,7 @@ export class StateItems {
 export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 'reportDamage'>;
 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
-export type FrozenItems = ItemReader & { close(): void };
+export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
 
 /** `walk` reads ahead by so many items, or about so many bytes. Most callers want only a few. */
 const READ_AHEAD = { firstItems: 4, maxItems: 256, bytes: 256 * 1024 } as const;

@@ -5,8 +5,10 @@ import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
-import { RESTORE, StorageError } from '../storage-error.ts';
+import { describeKey } from '../keys.ts';
+import { damaged, RESTORE, StorageError } from '../storage-error.ts';
 import { ADVICE, syncDirectory } from './journal-file.ts';
+import { decodeKey, encodeBound, encodeKey } from './lmdb-keys.ts';
 
 /**
  * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
@@ -28,7 +30,8 @@ const KINDS = P_BRANCH | P_LEAF | P_OVERFLOW | P_META;
 const F_BIGDATA = 0x01;
 /** Offsets of fields in the header of a page, and in the description of the database. */
 const PAGE = { number: 0, flags: 18, lower: 20, upper: 22, pages: 20 };
-const META = { magic: 0, pageBytes: 24, freeRoot: 24 + 40, mainRoot: 72 + 40, transaction: 128 };
+const META = { magic: 0, pageBytes: 24, freeTree: 24, mainTree: 72, transaction: 128 };
+const TREE = { count: 32, root: 40 };
 const META_BYTES = HEADER_BYTES + 144;
 /** The page number that stands for an empty tree. */
 const NOWHERE = 2 ** 64;
@@ -55,6 +58,8 @@ export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): voi
   }
 }
 
+type Tree = { readonly root: number; readonly count: number };
+
 class Walk {
   readonly #path: string;
   readonly #fd: number;
@@ -76,10 +81,10 @@ class Walk {
     const first = this.#meta(0);
     this.#pageBytes = first.pageBytes;
     const second = this.#meta(first.pageBytes);
-    const { roots } = second.transaction > first.transaction ? second : first;
+    const { trees } = second.transaction > first.transaction ? second : first;
     this.#page = Buffer.alloc(first.pageBytes);
     this.#reached = new Uint8Array(Math.floor(this.#fileBytes / first.pageBytes));
-    for (const root of roots) if (root < NOWHERE) this.#tree(root, this.#fileBytes <= wholeBytes);
+    for (const tree of trees) if (tree.root < NOWHERE) this.#tree(tree, this.#fileBytes <= wholeBytes);
   }
 
   #meta(position: number) {
@@ -95,14 +100,17 @@ class Walk {
     return {
       pageBytes,
       transaction: number64(meta, META.transaction),
-      roots: [number64(meta, META.freeRoot), number64(meta, META.mainRoot)],
+      trees: [META.freeTree, META.mainTree].map(
+        (at): Tree => ({ root: number64(meta, at + TREE.root), count: number64(meta, at + TREE.count) }),
+      ),
     };
   }
 
-  #tree(root: number, withLeaves: boolean): void {
+  #tree({ root, count }: Tree, withLeaves: boolean): void {
     const due: (readonly [page: number, depth: number])[] = [[root, 0]];
     /** All leaves have the same depth. */
     let leafDepth = -1;
+    let records = 0;
     for (let next = due.pop(); next !== undefined; next = due.pop()) {
       const [number, depth] = next;
       if (depth === leafDepth && !withLeaves) {
@@ -121,10 +129,13 @@ class Walk {
         const position = page.readUInt16LE(HEADER_BYTES + at);
         const node = HEADER_BYTES + position;
         if (position < upper || node + NODE_BYTES > this.#pageBytes) throw this.#badPage(number);
+        if (flags === P_LEAF) records += 1;
         if (flags === P_BRANCH) due.push([this.#child(page, node, number), depth + 1]);
         else this.#leaf(page, node, number);
       }
     }
+    if (withLeaves && records !== count)
+      throw this.#damaged(`is damaged: it has ${records} of ${count} records`);
   }
 
   #child(page: Buffer, node: number, number: number): number {
@@ -189,6 +200,9 @@ type Store = RootDatabase<Buffer, Buffer>;
  * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
  * LMDB's syncs: that of the pages, and that of the page with the new root. By default, lmdb-js would report it
  * earlier.
+ *
+ * A damaged key misleads LMDB's binary search, which then ends next to that key, or between keys that do not enclose
+ * its target. So each search verifies the keys on both sides of its result, and throws `StorageError` for wrong ones.
  */
 export class LmdbEngine implements Engine<Bytes> {
   #db: Store;
@@ -235,27 +249,51 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   get(key: Key): Bytes | null {
-    return this.#db.get(bytesOf(key)) ?? null;
+    return this.#db.get(encodeKey(key)) ?? null;
   }
 
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
-    const range = this.#db.getRange({ start: bytesOf(to), end: bytesOf(from), reverse: true, limit: 2 });
-    for (const { key, value } of range) {
-      const name = key.toString('latin1');
-      if (name < to) return [name, value];
+    let last: Key | null = null;
+    for (const bytes of this.#db.getKeys({ start: encodeBound(from) })) {
+      const key: Key = decodeNext(bytes, last, from);
+      if (key >= to) break;
+      last = key;
     }
-    return null;
+    if (last === null) {
+      this.#verifyKeyBefore(from);
+      return null;
+    }
+    const value = this.get(last);
+    if (value === null) throw outOfOrder(last);
+    return [last, value];
   }
 
   *range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
-    for (const { key, value } of this.#db.getRange({ start: bytesOf(from), end: bytesOf(to) })) {
-      yield [key.toString('latin1'), value];
+    this.#verifyKeyBefore(from);
+    let key: Key | null = null;
+    for (const record of this.#db.getRange({ start: encodeBound(from) })) {
+      key = decodeNext(record.key, key, from);
+      if (key >= to) return;
+      yield [key, record.value];
     }
   }
 
   *keys(from: Key, to: Key): Iterable<Key> {
-    for (const key of this.#db.getKeys({ start: bytesOf(from), end: bytesOf(to) }))
-      yield key.toString('latin1');
+    this.#verifyKeyBefore(from);
+    let key: Key | null = null;
+    for (const bytes of this.#db.getKeys({ start: encodeBound(from) })) {
+      key = decodeNext(bytes, key, from);
+      if (key >= to) return;
+      yield key;
+    }
+  }
+
+  #verifyKeyBefore(from: Key): void {
+    const start = encodeBound(from);
+    for (const bytes of this.#db.getKeys({ start, reverse: true, limit: 1 })) {
+      const key = decodeKey(bytes);
+      if (key >= from && !start.equals(bytes)) throw outOfOrder(key);
+    }
   }
 
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
@@ -302,8 +340,8 @@ export class LmdbEngine implements Engine<Bytes> {
     );
     await db.batch(() => {
       for (const [key, value] of batch) {
-        if (value === null) db.remove(bytesOf(key));
-        else db.put(bytesOf(key), value as Buffer);
+        if (value === null) db.remove(encodeKey(key));
+        else db.put(encodeKey(key), value as Buffer);
       }
     });
     db.resetReadTxn();
@@ -371,6 +409,13 @@ function failureOf({ code, message }: NativeError): DiskFailure {
   return { kind, text: `${message}; ${ADVICE[kind]}` };
 }
 
-function bytesOf(key: Key): Buffer {
-  return Buffer.from(key, 'latin1');
+/** Decodes the key that a search for `from` has found after `previous`. */
+function decodeNext(bytes: Buffer, previous: Key | null, from: Key): Key {
+  const key = decodeKey(bytes);
+  if (previous === null ? key < from : key <= previous) throw outOfOrder(key);
+  return key;
+}
+
+function outOfOrder(key: Key): StorageError {
+  return damaged(`the index of the database is damaged near ${describeKey(key)}`);
 }

@@ -11,6 +11,7 @@ import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
+import { type Auditor, type AuditResult, differs } from './auditor.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import type { FullestDisk } from './growth-gate.ts';
 
@@ -51,6 +52,7 @@ const REPORT = v.object({
   hasLog: v.boolean(),
   isRecovering: v.boolean(),
   isStalled: v.boolean(),
+  audit: v.optional(v.object({ index: count, hash: count })),
   deletionLimit: v.optional(count),
   disk: v.nullable(
     v.object({
@@ -99,6 +101,7 @@ export type HealthHost = {
   readonly transport: PeerTransport;
   /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
+  readonly auditor: Pick<Auditor, 'latest'>;
   notify(notice: Notice): void;
 };
 
@@ -210,6 +213,11 @@ export class HealthMonitor {
     return fullest;
   }
 
+  /** Returns the latest audit that a member has reported. */
+  auditOf(node: string): AuditResult | undefined {
+    return this.#reportOf(node)?.audit;
+  }
+
   /** Reports whether a member has any log entries. Returns null if it has sent no recent health report. */
   hasLog(node: string): boolean | null {
     return this.#reportOf(node)?.hasLog ?? null;
@@ -274,6 +282,10 @@ export class HealthMonitor {
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
     if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
+    if (differs(this.auditOf(id), this.#host.auditor.latest))
+      warnings.push(
+        `${id} and ${this.#host.id} have different data; back up both, and restart the wrong one with an empty directory`,
+      );
     if (version !== this.#version)
       warnings.push(`${id} runs version ${version}, and ${this.#host.id} runs ${this.#version}`);
     return warnings;
@@ -294,6 +306,7 @@ export class HealthMonitor {
       hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
+      audit: this.#host.auditor.latest,
       deletionLimit: this.#ownDeletionLimit(),
       disk: this.#host.disk?.use ?? null,
       followers: this.#followers,

@@ -19,11 +19,13 @@ import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
+import { diverged } from '../../storage/storage-error.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
+import { Auditor, isOutvoted } from './auditor.ts';
 import { type Compaction, Compactor } from './compaction.ts';
 import { Founding } from './founding.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
@@ -87,6 +89,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
   readonly #gate: GrowthGate;
+  readonly #auditor: Auditor;
   readonly #founding: Founding;
   readonly #compactor: Compactor | null;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
@@ -141,7 +144,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { space = null, isManualInit = false } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
-    this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, notify });
+    const auditor = new Auditor(clock);
+    const { state } = this.replica;
+    state.onAudit = (index) => auditor.begin(index, state.items.freeze());
+    this.#auditor = auditor;
+    this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, auditor, notify });
     this.#gate = new GrowthGate({
       timers,
       fullestDisk: () => (this.failure === null ? this.#health.fullestDisk() : null),
@@ -169,8 +176,21 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#watchHealth();
       this.#health.tick();
       this.#compactor?.tick();
+      if (this.#compactor !== null) this.#watchAudits();
       this.#freeHistory();
     });
+  }
+
+  /** Starts an audit when one is due, and stops this node for good if the majority has another result. */
+  #watchAudits(): void {
+    const { latest, isDue } = this.#auditor;
+    const { role, membership } = this.status();
+    if (this.#health.fullestDisk()?.disk.isFull) this.#auditor.end();
+    else if (isDue && role === 'leader') void this.request({ type: 'audit' }, 0);
+    if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.auditOf(node))) return;
+    const { disk } = this.#options.storage;
+    disk.write({ type: 'store', changes: [], counters: { divergedAt: latest.index } });
+    disk.sync(() => this.replica.halt(diverged(latest.index).message));
   }
 
   /** Drops the history of keys when it takes more space than a member has left. It holds the deleted values, too. */
@@ -229,6 +249,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     // The entry also forces a new checkpoint. Only that truncates log that was kept for a follower.
     const { index } = await this.#dropHistory();
     if (index !== null) await this.reaches(index, REQUEST_MS);
+    this.#auditor.end();
     return this.#compactor.compact();
   }
 

@@ -4,9 +4,11 @@ import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { HANDLERS } from '../../maelstrom/handlers/index.ts';
+import { hashState } from '../../replica/raft/state-hash.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/format.ts';
+import { runToEnd } from '../../util/sliced.ts';
 import { someFault } from '../faults/grammar.ts';
 import { isServed } from '../histories/history.ts';
 import type { Figure } from '../workloads/workload.ts';
@@ -169,6 +171,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     invariant(isSame(), 'every node has applied everything a second after recovery', applied);
     // The registers of all members are the result of the same entries, so they agree.
     for (const member of this.#members()) this.onCheckpoint(member);
+    const hashes = this.#members().map(hashOf);
+    invariant(new Set(hashes).size === 1, 'all members have the same hash of their state', () => hashes);
   }
 
   /** Checks that all reads have ended, served or not, and that no node remembers more clients than there are. */
@@ -218,6 +222,13 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
       this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
     if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }
+}
+
+function hashOf({ node }: SimulatedHost): number | undefined {
+  const items = node?.raftReplica?.state.items.freeze();
+  const hash = items && runToEnd(hashState(items));
+  items?.close();
+  return hash;
 }
 
 function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): RaftView {

@@ -54,6 +54,7 @@ class CheckpointDisk implements Disk {
       count: all.length,
       get: (key) => state.get(key),
       scan: (prefix, from) => all.filter(([key]) => key >= from && key.startsWith(prefix)),
+      readAll: () => [all],
       read: (after, maxBytes) => {
         if (isDamaged)
           throw Object.assign(new Error('state record "x" is damaged'), { name: 'StorageError' });

@@ -1,16 +1,21 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
+import { isDamage } from '../../../src/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
-import { type Inspection, inspect } from '../../../src/storage/inspection.ts';
+import { inspect } from '../../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
-import { StorageError } from '../../../src/storage/storage-error.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { SOAK } from '../../support/more.ts';
+
+const ITEMS = Array.from({ length: 500 }, (_, i) => [`kv/${1000 + i}`, 'x'.repeat(i % 50)] as const);
 
 let root: string;
 let whole: Buffer;
@@ -57,54 +62,88 @@ beforeAll(async () => {
     }
     disk.sync(() => {});
     const at = { index: 150, term: 1, membership: { voters: ['a'], outgoing: [], learners: [] } };
-    const items = Array.from({ length: 500 }, (_, i) => [`key/"u${i}"`, 'x'.repeat(i % 50)] as const);
-    await new Promise((resolve) => disk.checkpoint(at, items, resolve));
+    await new Promise((resolve) => disk.checkpoint(at, ITEMS, resolve));
   });
   // The next start copies the journal into the database.
   await live(directory, () => Promise.resolve());
   whole = readFileSync(join(directory, 'data.mdb'));
-  truth = await readAll(directory);
+  truth = (await readAll(directory)).log;
 });
 
 afterAll(() => rmSync(root, { recursive: true }));
 
-type Found = {
-  readonly superblock: unknown;
-  readonly entries: unknown;
-  readonly damage: Inspection['damage'];
-};
-
-async function readAll(directory: string): Promise<Found> {
+/**
+ * Reads as a node with a large state does: without a search at the start, and before any audit. Each read is checked by
+ * itself, because a client may ask for nothing else.
+ * @returns the log, and whether a read or the inspection has reported damage
+ */
+async function readAll(directory: string) {
   const inner = await LmdbEngine.open(directory, { isReadOnly: true });
   try {
-    const engine = viewJournal(directory, inner);
-    const { superblock, entries } = recover(engine, new CheckedRecords());
-    return { superblock, entries, damage: inspect(engine, new CheckedRecords()).damage };
+    const [engine, codec] = [viewJournal(directory, inner), new CheckedRecords()];
+    const { superblock, entries } = recover(engine, codec, 0);
+    assert(superblock !== null);
+    const reader = new DurableDisk(engine, codec, superblock).openSnapshot() as SnapshotReader;
+    const reports = ITEMS.map(([name, value]) =>
+      isReported(() => assert.equal(reader.get(name), value, name)),
+    );
+    for (let first = 0; first < ITEMS.length; first += 10) {
+      const prefix = `kv/${100 + first / 10}`;
+      reports.push(
+        isReported(() => assert.deepEqual([...reader.scan(prefix, prefix)], ITEMS.slice(first, first + 10))),
+      );
+    }
+    const isDamaged = reports.includes(true) || inspect(engine, codec).damage.length > 0;
+    return { log: { superblock, entries }, isDamaged };
   } finally {
     await inner.close();
   }
 }
 
-it('flipped bits anywhere in the database are reported, or do not change any data', async () => {
-  const prng = new Prng(11);
-  const seen = { told: 0, harmless: 0 };
-  for (let round = 0; round < 30; round += 1) {
-    const directory = join(root, `copy ${round}`);
-    cpSync(join(root, 'whole'), directory, { recursive: true });
-    const bytes = Buffer.from(whole);
-    const places = Array.from({ length: 1 + prng.below(3) }, () => prng.below(bytes.length));
-    for (const index of places) bytes[index] = (bytes[index] as number) ^ (1 << prng.below(8));
-    writeFileSync(join(directory, 'data.mdb'), bytes);
-    try {
-      const found = await readAll(directory);
-      if (found.damage.length === 0) expect(found, `bytes ${places.join(', ')}`).toEqual(truth);
-      seen[found.damage.length === 0 ? 'harmless' : 'told'] += 1;
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error;
-      seen.told += 1;
-    }
-    rmSync(directory, { recursive: true });
+function isReported(read: () => void): boolean {
+  try {
+    read();
+    return false;
+  } catch (error) {
+    if (isDamage(error)) return true;
+    throw error;
   }
-  expect(seen.told).toBeGreaterThan(10);
-  expect(seen.harmless).toBeGreaterThan(0);
+}
+
+/** Flips one bit of the database. Returns whether that is reported, and throws for a wrong answer. */
+async function flip(byte: number, bit: number): Promise<boolean> {
+  const bytes = Buffer.from(whole);
+  bytes[byte] = (bytes[byte] as number) ^ (1 << bit);
+  writeFileSync(join(root, 'whole', 'data.mdb'), bytes);
+  try {
+    const { log, isDamaged } = await readAll(join(root, 'whole'));
+    assert.deepEqual(log, truth);
+    return isDamaged;
+  } catch (error) {
+    if (isDamage(error)) return true;
+    throw new Error(`bit ${bit} of byte ${byte} gives a wrong answer`, { cause: error });
+  }
+}
+
+it('a flipped bit anywhere in the database is reported, or changes no answer', async () => {
+  const prng = new Prng(11);
+  const reports: boolean[] = [];
+  while (reports.length < (SOAK ? 1000 : 15))
+    reports.push(await flip(prng.below(whole.length), prng.below(8)));
+  expect(new Set(reports).size).toBe(2);
+});
+
+it('a flipped bit in the name or the batch of a key hides no record, in a leaf or in a branch page', async () => {
+  const text = whole.toString('latin1');
+  // A branch page has a copy of the first key of each leaf.
+  const key = ITEMS.map(([name]) => `${name}\x01`).findLast(
+    (one) => text.indexOf(one) < text.lastIndexOf(one),
+  ) as string;
+  for (const start of [text.indexOf(key), text.lastIndexOf(key)])
+    for (const [offset, bit] of [
+      [3, 0],
+      [3, 1],
+      [key.length, 0],
+    ] as const)
+      await flip(start + offset, bit);
 });

@@ -5,7 +5,7 @@ import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../src/replica/raft/keys/lease-clock.ts';
 import { KeyWatches, type WatchSink } from '../../../src/replica/raft/keys/watches.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, soakOnly } from '../../support/more.ts';
 import { KeyRun } from './key-run.ts';
 
 /** `MORE=500 npx vitest run test/testing/simulator/key-run` runs 5,000 seeds. */
@@ -29,6 +29,13 @@ it.each(seedsFrom(0, MORE).map((group) => group * GROUP + 1))(
       ).toBe(true);
   },
 );
+
+// `MORE=100 npx vitest run key-run -t interrupted` runs 5,000 seeds.
+for (const group of soakOnly(...seedsFrom(0, MORE)))
+  it(`interrupted entries show no partial result in 50 short runs from seed ${50 * group + 1}`, async () => {
+    for (const seed of seedsFrom(50 * group + 1, 50))
+      expect((await new KeyRun(seed, 2).check()).problems, `seed ${seed}`).toEqual([]);
+  });
 
 it('a seed determines its run, although the clients are async functions', async () => {
   const [first, second] = [new KeyRun(1), new KeyRun(1)];

@@ -45,7 +45,7 @@ class GaveUp extends Error {}
 const LISTS = ['list/a', 'list/b', 'list/c'];
 const TIMEOUT_MS = 1000;
 /** The longest pause between two slices of an entry, and the share of pauses that get a fault of their own. */
-const PAUSES = { maxMs: 3, faultShare: 0.01 } as const;
+const PAUSES = { maxMs: 3, faultShare: 0.02 } as const;
 /** Nearly every read takes several slices. */
 const SLICE_COST = 2;
 const TYPES = new ActorTypes([]);
@@ -62,11 +62,11 @@ export class KeyRun extends LogRun {
   #interruptions = 0;
   #hasResumedClient = false;
 
-  constructor(seed: number) {
+  constructor(seed: number, seconds = 4) {
     const create = simulatedCore(() => TYPES);
     // A small history is trimmed all the time.
     const historyBytes = seed % 3 === 0 ? 4000 : 40_000;
-    super({ ...drawOptions(seed, 'lin-kv'), seconds: 4, opsPerSecond: 0, keys: 1 }, () => {}, null, {
+    super({ ...drawOptions(seed, 'lin-kv'), seconds, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
       createCore: (id, ids, disk, ports, options, streams) =>
         create(

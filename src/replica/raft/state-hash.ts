@@ -1,0 +1,29 @@
+import { fmix32, hash } from '../../util/hash.ts';
+import type { Sliced } from '../../util/sliced.ts';
+import { ACTOR_PREFIXES } from './actor-tables.ts';
+import { CONTENTS, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
+import { LEASE_INDEXES, LEASES } from './keys/leases.ts';
+import { SPANS } from './keys/spans.ts';
+import type { FrozenItems } from './state-items.ts';
+
+/**
+ * Keys, leases and actors, with their indexes. The other items are buffered until a checkpoint, or contain error
+ * messages, which may differ between versions.
+ */
+const HASHED = [STRING_KEYS, CONTENTS, OTHER_KEYS, SPANS, LEASES, ...LEASE_INDEXES, ...ACTOR_PREFIXES];
+
+/**
+ * Verifies all items, and returns a hash of 32 bits that all nodes share at one index. It is a sum, so it does not depend
+ * on which items are in a checkpoint yet. It yields after each chunk of `readAll`.
+ * @throws StorageError if an item is damaged or missing
+ */
+export function* hashState(items: FrozenItems): Sliced<number> {
+  let sum = 0;
+  for (const chunk of items.readAll()) {
+    for (const [name, value] of chunk)
+      if (HASHED.some((prefix) => name.startsWith(prefix)))
+        sum = (sum + fmix32(hash(0, JSON.stringify([name, value])))) >>> 0;
+    yield chunk.length;
+  }
+  return sum;
+}

@@ -1,0 +1,36 @@
+import { hash } from '../../util/hash.ts';
+import type { Key } from '../engine.ts';
+import { damaged } from '../storage-error.ts';
+
+/**
+ * In LMDB, a key is followed by a zero, which keeps the order, and by its checksum. Readers skip and remove records by
+ * their keys alone, so the checksum in a record's value comes too late.
+ */
+const SUFFIX_BYTES = 5;
+
+/** The superblocks and the journal's position have no suffix, so that every version finds the format of a directory. */
+const BARE_KEYS: ReadonlySet<Key> = new Set(['\0applied', 'B00', 'B01', 'B10', 'B11']);
+
+export function encodeKey(key: Key): Buffer {
+  if (BARE_KEYS.has(key)) return encodeBound(key);
+  const bytes = Buffer.allocUnsafe(key.length + SUFFIX_BYTES);
+  bytes.write(key, 'latin1');
+  bytes[key.length] = 0;
+  bytes.writeUInt32BE(hash(0, key), key.length + 1);
+  return bytes;
+}
+
+/** Encodes the place from which a search finds this key and all greater ones. */
+export function encodeBound(key: Key): Buffer {
+  return Buffer.from(key || '\0', 'latin1');
+}
+
+/** @throws StorageError if the key is damaged */
+export function decodeKey(bytes: Buffer): Key {
+  const end = bytes.length - SUFFIX_BYTES;
+  const key = bytes.toString('latin1', 0, end);
+  if (bytes[end] === 0 && bytes.readUInt32BE(end + 1) === hash(0, key)) return key;
+  const whole = bytes.toString('latin1');
+  if (BARE_KEYS.has(whole)) return whole;
+  throw damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
+}
