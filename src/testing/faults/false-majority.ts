@@ -78,7 +78,7 @@ function beginPhases(
 }
 
 /** Cuts all links between these nodes and the others. @returns a function that undoes it */
-function isolate({ nodes, cut }: FaultyCluster, side: readonly FaultyNode[]): () => void {
+export function isolate({ nodes, cut }: FaultyCluster, side: readonly FaultyNode[]): () => void {
   const links: Link[] = [];
   for (const { name } of side) {
     for (const other of nodes) if (!side.includes(other)) links.push([name, other.name], [other.name, name]);

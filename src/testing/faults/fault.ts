@@ -32,6 +32,10 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly needsSpares?: true;
   /** It has little effect while clients write small values. */
   readonly needsLargeValues?: true;
+  /** It has little effect while one message carries all that a follower lacks. */
+  readonly needsSmallMessages?: true;
+  /** Its phases need several elections in a row, so a seed that draws it runs long, and has few other faults. */
+  readonly needsElections?: true;
   /** The trace already shows its effects: stopped nodes, or cut links. */
   readonly isTraced?: true;
   /**
@@ -75,10 +79,15 @@ export type InjectedFault = {
   readonly text?: string;
   /** How long it lasts at least and at most, in milliseconds. Faults that last for the whole run ignore it. */
   readonly lastsMs?: readonly [least: number, most: number];
+  /**
+   * Ends this phase early. The simulator asks after each step of a node, so the next phase begins before the messages of
+   * that step arrive. While a phase waits for this, the same fault is not injected again.
+   */
+  until?(): boolean;
   /** Ends it. Without this function the fault is over at once. */
   end?(): void;
-  /** Begins a further phase when this one has lasted its time. It is then called instead of `end`. */
-  next?(): InjectedFault;
+  /** Begins a further phase when this one has lasted its time. It is then called instead of `end`. Null for none. */
+  next?(): InjectedFault | null;
 };
 
 /** A fault, and when it began and ended, in milliseconds since the run began. */
@@ -103,6 +112,8 @@ export type FaultyNode = {
   readonly isRunning: boolean;
   readonly isDown: boolean;
   readonly leads: boolean;
+  /** Its Raft chart; null while it is down. Only simulated nodes show it. */
+  readonly raft?: { readonly context: { readonly term: number; readonly commitIndex: number } } | null;
   /** The error of its wall clock, in milliseconds. */
   clockOffsetMs: number;
   /** The extra duration of each sync, in milliseconds: the least and the most. */

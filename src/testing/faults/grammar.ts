@@ -122,17 +122,22 @@ export function someFault(
   });
 }
 
+/** The share of its other faults that a seed keeps beside one that needs elections to succeed. */
+const SHARE_BESIDE_ELECTIONS = 0.25;
+
 /**
  * The faults that a seed selects. Most runs lack most faults, because many bugs appear only while one fault is frequent
  * and another is absent (swarm testing, Groce et al., ISSTA 2012).
  */
 export function drawInjections(seed: number, faults: readonly Fault[]): readonly Injection[] {
   const prng = new Prng(seed ^ 0xfa17);
-  return FAULTS.flatMap((fault) => {
+  const drawn = FAULTS.flatMap((fault) => {
     const own = prng.fork();
     const { share, as } = fault.drawn;
     const isPresent = own.chance(share);
     const text = `${fault.name}${own.pick(as)}`;
-    return isPresent && faults.includes(fault) ? [readInjection(text)] : [];
+    return isPresent && faults.includes(fault) ? [{ fault, text }] : [];
   });
+  const share = drawn.some(({ fault }) => fault.needsElections) ? SHARE_BESIDE_ELECTIONS : 1;
+  return drawn.filter(({ fault }) => fault.needsElections || prng.chance(share)).map(({ text }) => readInjection(text));
 }

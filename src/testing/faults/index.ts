@@ -9,6 +9,7 @@ import type { Fault } from './fault.ts';
 import { ioError } from './io-error.ts';
 import { kill } from './kill.ts';
 import { killAll } from './kill-all.ts';
+import { leaderChurn } from './leader-churn.ts';
 import { lostDisk } from './lost-disk.ts';
 import { rollback, rollingReplacement } from './maintenance.ts';
 import { membership } from './membership.ts';
@@ -48,4 +49,5 @@ export const FAULTS: readonly Fault[] = [
   executorDies,
   rollingReplacement,
   rollback,
+  leaderChurn,
 ];

@@ -70,6 +70,8 @@ export class FaultScheduler {
   readonly #options: FaultSchedulerOptions;
   readonly #wrongClocks = new Map<string, Clock>();
   readonly #open = new Set<Open>();
+  /** The active phases that end early on a condition. */
+  readonly #waiting = new Map<Open, { readonly until: () => boolean; readonly expire: () => void }>();
   #isOver = false;
 
   constructor(options: FaultSchedulerOptions) {
@@ -144,6 +146,11 @@ export class FaultScheduler {
     );
   }
 
+  /** Ends the phases whose moment has come, right after the current event. Call it after each step of a node. */
+  observe(): void {
+    for (const { until, expire } of this.#waiting.values()) if (until()) this.#options.clock.after(0, expire);
+  }
+
   /** Ends all faults, and starts no others. */
   heal(): void {
     this.#isOver = true;
@@ -151,6 +158,7 @@ export class FaultScheduler {
   }
 
   #inject(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): InjectedFault | null {
+    if ([...this.#waiting.keys()].some((open) => open.fault === fault)) return null;
     const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.prng.state };
     const isFirst =
       this.#options.load !== undefined && !this.timedFaults.some((one) => one.fault === fault.name);
@@ -208,7 +216,7 @@ export class FaultScheduler {
     const cutBefore = this.circumstances.cuts.length;
     const injected = begin();
     if (injected === null) return;
-    const { nodes, end, next } = injected;
+    const { nodes, end, next, until } = injected;
     const text = describe(injected, leaders);
     const fromMs = clock.nowMs;
     const index = this.bands.length;
@@ -228,11 +236,13 @@ export class FaultScheduler {
       const prng = new Prng(Math.round(clock.nowMs * 1000));
       this.#begin(fault, next, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
     };
+    if (until !== undefined) this.#waiting.set(open, { until, expire });
     clock.after(lasts(injected), expire, () => lasts(injected));
   }
 
   #end(open: Open, end = open.end): void {
     if (!this.#open.delete(open)) return;
+    this.#waiting.delete(open);
     const { fault, nodes, index } = open;
     end();
     this.bands[index] = { ...(this.bands[index] as FaultBand), toMs: this.#options.clock.nowMs };

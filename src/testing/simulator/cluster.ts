@@ -43,6 +43,9 @@ export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
 /** The longest time until a node whose disk has failed is restarted. */
 const REVIVAL_MS = 2500;
 
+/** A message holds only a few entries, and more messages may be in flight to make up for that. */
+const SMALL_MESSAGES = { maxMessageBytes: 1024, maxInflightMessages: 256 };
+
 /** The name of the operator on the network. */
 const OPERATOR = 'c-operator';
 const MAX_VOTERS = 7;
@@ -135,6 +138,7 @@ export class Cluster {
     const { schedule, prng, network, options, store, watcher } = this.#options;
     const { workload, rywWaitMs, checkpointEntries, trailingEntries } = options;
     const isChecked = someFault(options.nemesis, (fault, parameter) => fault.damagesRecords?.(parameter));
+    const isSmall = someFault(options.nemesis, ({ needsSmallMessages }) => needsSmallMessages);
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
       schedule,
       prng: prng.fork(),
@@ -142,7 +146,7 @@ export class Cluster {
       raftStepper: options.bug === undefined ? undefined : BUGS[options.bug].stepper,
       workload,
       rywWaitMs,
-      settings: { checkpointEntries, trailingEntries },
+      settings: { checkpointEntries, trailingEntries, ...(isSmall && SMALL_MESSAGES) },
       joins,
       createCore: this.#options.createCore,
       ...(store === undefined ? {} : { store }),

@@ -220,6 +220,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const before = step.before as RaftSnapshot | null;
     if (before !== null)
       this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
+    this.cluster.faults.observe();
     if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }
 }

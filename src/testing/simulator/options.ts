@@ -210,12 +210,13 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
   ] as const);
   // Large values only cost time, unless links are narrow.
   const isNarrow = someFault(nemesis, ({ needsLargeValues }) => needsLargeValues);
+  const isLong = someFault(nemesis, ({ needsElections }) => needsElections);
   return {
     seed,
     workload,
     nodes: prng.pick([3, 3, 5, 5, 4, 1, 2]),
     // Some bugs appear only in the first seconds of a cluster, others only later.
-    seconds: prng.pick([3, 3, 10]),
+    seconds: Math.max(prng.pick([3, 3, 10]), isLong ? 10 : 0),
     opsPerSecond,
     concurrency,
     keys: prng.pick([1, 2, 5]),

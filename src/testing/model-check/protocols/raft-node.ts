@@ -104,12 +104,15 @@ export class Turn {
   }
 
   #receive(message: RaftMessage): void {
-    let next = triage(this.#node.snapshot.context.term, message, false);
+    const { term, votedFor } = this.#node.snapshot.context;
+    let next = triage(term, message, false);
     if (next?.type === 'term.seen') {
       this.#tell(next);
       next = triage(this.#node.snapshot.context.term, message, true);
     }
     if (next !== null) this.#tell(next);
+    const isSameVote = this.#node.snapshot.context.votedFor === votedFor;
+    invariant(message.term >= term || isSameVote, 'a request from an earlier term gets no vote');
   }
 
   #tell(event: RaftEvent): void {

@@ -126,6 +126,20 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
     limits: { nodes: 5, timeouts: 1, writes: 1, reads: 1, crashes: 1 },
     stopped: ['n3', 'n4', 'n5'],
   },
+  {
+    name: 'acknowledgements from an earlier term',
+    prelude: [
+      N1_LEADS,
+      { node: 'n1', event: 'write', reaches: ['n2'] },
+      { node: 'n1', event: 'write', reaches: ['n2'], staysInFlight: true },
+      { node: 'n3', event: 'campaign', reaches: ['n4', 'n5'] },
+      { node: 'n3', event: 'heartbeat.timeout', reaches: ['n1'] },
+      { ...N1_LEADS, reaches: ['n4', 'n5'], until: 'append.request', staysInFlight: true },
+    ],
+    limits: { nodes: 5, writes: 1 },
+    stopped: ['n2', 'n3', 'n5'],
+    keepsOutdated: true,
+  },
   { name: 'two nodes of four', prelude: [N1_LEADS], limits: { nodes: 4, writes: 1 }, stopped: ['n3', 'n4'] },
   { name: 'rivals among four nodes', limits: { nodes: 4, timeouts: 2 }, replicas: [] },
   {
