@@ -162,9 +162,8 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
       { node: 'n1', event: 'write', reaches: ['n3'], staysInFlight: true },
       { node: 'n1', event: 'checkpoint.requested', reaches: [] },
     ],
-    limits: { heartbeats: 1, writes: 1 },
+    limits: { heartbeats: 1, writes: 1, crashes: 1 },
     stopped: ['n3'],
-    keepsOutdated: true,
   },
   { name: 'a leadership transfer', prelude: [N1_LEADS], limits: { transfers: 1 }, goals: [GOALS.successor] },
   {
