@@ -25,32 +25,41 @@ type Run = {
 };
 type Line = { readonly mutant: Mutant; readonly verdict: Verdict; readonly text: string };
 
-const HELP = `Usage: npm run mutants -- [--only NAME]
+const HELP = `Usage: npm run mutants -- [--raft] [--only NAME]
 
 Applies each bug of scripts/mutants.list.ts to a copy of the repository, and runs the test that must notice it.
 
+  --raft        instead, drop each action and force each guard of the Raft chart, and count what check, sim and
+                the unit tests find. An interrupted run continues where it stopped
   --only NAME   only bugs whose name or test file contains NAME
   -h, --help    this text
 
 Exit code: 0 every bug is noticed, 1 a bug is not noticed or does not match the sources, 2 wrong usage.
 `;
 
-function main(args: readonly string[]): number {
+async function main(args: readonly string[]): Promise<number> {
   let only: string;
+  let isRaft: boolean;
   try {
     const { values } = parseArgs({
       args: [...args],
-      options: { only: { type: 'string', default: '' }, help: { type: 'boolean', short: 'h' } },
+      options: {
+        only: { type: 'string', default: '' },
+        raft: { type: 'boolean', default: false },
+        help: { type: 'boolean', short: 'h' },
+      },
     });
     if (values.help === true) {
       process.stdout.write(HELP);
       return 0;
     }
     only = values.only;
+    isRaft = values.raft;
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\nTry: npm run mutants -- --help\n`);
     return 2;
   }
+  if (isRaft) return mutateRaft(only);
   const mutants = MUTANTS.filter(({ name, test }) => name.includes(only) || test.includes(only));
   if (mutants.length === 0) {
     process.stderr.write(
@@ -63,6 +72,20 @@ function main(args: readonly string[]): number {
     const lines = inspect(copy, mutants);
     process.stdout.write(`${table(lines)}\n`);
     return lines.every(({ verdict }) => verdict === 'noticed') ? 0 : 1;
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
+  }
+}
+
+async function mutateRaft(only: string): Promise<number> {
+  const { runRaftCampaign } = await import('./mutants.raft.ts');
+  const copy = copyOfTheTree();
+  try {
+    return runRaftCampaign(only, (mutant) => {
+      process.env.RAFT_MUTANT = mutant;
+      const { failed, text } = runTest(copy, { test: 'test/machines/raft/', title: '' });
+      return failed > 0 ? text : null;
+    });
   } finally {
     rmSync(copy, { recursive: true, force: true });
   }
@@ -123,7 +146,7 @@ function runTests(
   }
 }
 
-function runTest(copy: string, { test, title }: Mutant): Run {
+function runTest(copy: string, { test, title }: Pick<Mutant, 'test' | 'title'>): Run {
   const report = join(copy, 'mutants.report.json');
   rmSync(report, { force: true });
   const pattern = title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
@@ -180,4 +203,4 @@ function table(lines: readonly Line[]): string {
   ].join('\n');
 }
 
-process.exitCode = main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2));

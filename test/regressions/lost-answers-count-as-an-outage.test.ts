@@ -9,9 +9,15 @@ import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/op
  * Cause: the check of availability counted operations whose request or answer the client's own link had lost.
  */
 const LOSSY = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, concurrency: 3 };
+const FOUND = {
+  ...drawOptions(5040504),
+  nemesis: readNemesis(
+    'partition@0.2,reorder:0.2,client-loss:0.2,slow-disk@0.5,transfer@0.5,membership@0.5,stuck-disk@0.3',
+  ),
+};
 
 it("operations that a client's link loses are no outage", () => {
-  for (const options of [drawOptions(5040504), { ...LOSSY, nemesis: readNemesis('client-loss:0.9') }]) {
+  for (const options of [FOUND, { ...LOSSY, nemesis: readNemesis('client-loss:0.9') }]) {
     expect(simulate(options).failure, replayCommand(options)).toBeNull();
   }
 });

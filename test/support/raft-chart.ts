@@ -7,8 +7,11 @@ import { triage } from '../../machines/raft/terms.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
 import { createStepper } from '../../src/runtime/step.ts';
 import { accepted, appendRequest, preVoteResponse, voteResponse } from './messages.ts';
+import { createRaftMutant } from './raft-mutants.ts';
 
-const stepper = createStepper(raftMachine);
+/** `npm run mutants -- --raft` names the mutant that the tests must notice. */
+const { RAFT_MUTANT } = process.env;
+const stepper = createStepper(RAFT_MUTANT === undefined ? raftMachine : createRaftMutant(RAFT_MUTANT));
 
 export type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
 export type Effect<T extends RaftEffect['type']> = Extract<RaftEffect, { type: T }>;

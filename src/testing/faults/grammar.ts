@@ -139,5 +139,7 @@ export function drawInjections(seed: number, faults: readonly Fault[]): readonly
     return isPresent && faults.includes(fault) ? [{ fault, text }] : [];
   });
   const share = drawn.some(({ fault }) => fault.needsElections) ? SHARE_BESIDE_ELECTIONS : 1;
-  return drawn.filter(({ fault }) => fault.needsElections || prng.chance(share)).map(({ text }) => readInjection(text));
+  return drawn
+    .filter(({ fault }) => fault.needsElections || prng.chance(share))
+    .map(({ text }) => readInjection(text));
 }

@@ -36,7 +36,12 @@ export const leaderChurn: Fault<null> = {
     if (members === null || leader === undefined || members.voters.length < 3) return null;
     const voters = cluster.prng.shuffled(cluster.nodes.filter(({ name }) => members.voters.includes(name)));
 
-    function cutOff(node: FaultyNode, previous: FaultyNode | null, moments: readonly Moment[], text: string): InjectedFault {
+    function cutOff(
+      node: FaultyNode,
+      previous: FaultyNode | null,
+      moments: readonly Moment[],
+      text: string,
+    ): InjectedFault {
       // The rest is a bare majority, so it can elect no leader without the previous one.
       const companions = previous === null ? 0 : Math.ceil(voters.length / 2) - 2;
       const side = [node, ...voters.filter((one) => one !== node && one !== previous).slice(0, companions)];
@@ -66,12 +71,18 @@ export const leaderChurn: Fault<null> = {
 const positionOf = ({ raft }: FaultyNode) => raft?.context ?? { term: 0, commitIndex: 0 };
 
 /** @returns a function that finds a later leader which has reached this moment */
-function watchForSuccessor({ nodes }: FaultyCluster, leader: FaultyNode, moment: Moment): () => FaultyNode | undefined {
+function watchForSuccessor(
+  { nodes }: FaultyCluster,
+  leader: FaultyNode,
+  moment: Moment,
+): () => FaultyNode | undefined {
   const { term } = positionOf(leader);
   const committed = Math.max(...nodes.map((node) => positionOf(node).commitIndex));
   return () =>
     nodes.find((node) => {
       const position = positionOf(node);
-      return position.term > term && (moment === 'is elected' || position.commitIndex > committed) && node.leads;
+      return (
+        position.term > term && (moment === 'is elected' || position.commitIndex > committed) && node.leads
+      );
     });
 }

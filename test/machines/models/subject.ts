@@ -72,6 +72,8 @@ export type ChartTests = {
    */
   cover(): Row & { readonly faults: readonly string[] };
   mutants(): readonly { readonly name: string; check(): Verdict }[];
+  /** The first error of another version of the chart on all walks and paths; null for none. */
+  objectionTo(changed: AnyStateMachine): string | null;
   /** Why some mutants need not be detected. */
   readonly spared: Reasons;
 };
@@ -82,7 +84,14 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
   const chart = machine.id;
   const explored = once(() => worlds.map(({ model }) => pathsOf(model)));
   const paths = once(() => explored().flatMap((world) => world.paths));
+  // Random walks detect most mutants soonest, so they run first.
+  const all = once(() => [...sampleWalks(subject), ...paths()]);
+  const findObjection = (changed: M) =>
+    objectionTo(changed, all(), reference) ??
+    alarms.map((alarm) => silence(changed, alarm)).find((text) => text !== null) ??
+    null;
   return {
+    objectionTo: findObjection,
     chart,
     machine,
     spared: { ...equivalent, ...harmless, ...unmodelled },
@@ -123,16 +132,13 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
       return { report, paths: taken.length, walks: walked, reasons: uncoverable, faults };
     },
     mutants: () => {
-      // Random walks detect most mutants soonest, so they run first.
-      const all = once(() => [...sampleWalks(subject), ...paths()]);
       return mutantsOf(machine).map((mutant) => ({
         name: mutant.name,
         check: () => {
           const isKnown = Object.hasOwn(equivalent, mutant.name);
           const objection =
-            objectionTo(mutant.machine, all(), reference) ??
-            (isKnown ? objectionTo(mutant.machine, all(), snapshotFor(machine)) : null) ??
-            alarms.map((alarm) => silence(mutant.machine, alarm)).find((text) => text !== null);
+            findObjection(mutant.machine) ??
+            (isKnown ? objectionTo(mutant.machine, all(), snapshotFor(machine)) : null);
           const { name, kind } = mutant;
           return { chart, mutant: name, kind, objection: objection?.split('\n')[0] ?? null };
         },

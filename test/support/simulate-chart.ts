@@ -1,0 +1,14 @@
+import { raftStepper } from '../../src/replica/raft/raft-core.ts';
+import { type SimulationResult, simulate } from '../../src/testing/simulator/log-run.ts';
+import type { SimulationOptions } from '../../src/testing/simulator/options.ts';
+
+/** Simulates a cluster whose nodes run another version of the Raft chart. */
+export function simulateChart(stepper: typeof raftStepper, options: SimulationOptions): SimulationResult {
+  const original = { ...raftStepper };
+  Object.assign(raftStepper, stepper);
+  try {
+    return simulate(options);
+  } finally {
+    Object.assign(raftStepper, original);
+  }
+}
