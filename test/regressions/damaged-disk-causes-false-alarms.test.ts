@@ -1,7 +1,18 @@
 import { expect, it } from 'vitest';
-import { drawOptions } from '../../src/testing/simulator/options.ts';
+import { readNemesis } from '../../src/testing/faults/grammar.ts';
+import { drawOptions, type SimulationOptions } from '../../src/testing/simulator/options.ts';
 import { createRun } from '../../src/testing/simulator/task.ts';
 import { soakOnly } from '../support/more.ts';
+
+/** The options that showed the bug, where a seed draws other ones. */
+const ORIGINAL: { readonly [seed: number]: Partial<SimulationOptions> } = {
+  106117225: {
+    seconds: 3,
+    nemesis: readNemesis(
+      'kill@0.1,partition@0.2,loss:0.2,duplicate:0.02,late:0.01,disk-full@0.1,bit-flip@0.1,transfer@0.1,membership@2,stuck-disk@1',
+    ),
+  },
+};
 
 /**
  * Found by the simulator, after a flipped bit had stopped a node. It reported two failures that were none.
@@ -22,7 +33,7 @@ it.each([
     ['lww-kv', 106906129] as const,
   ),
 ] as const)('a run of %s with seed %i passes, although a damaged disk stops a node', (workload, seed) => {
-  const { failure, stats } = createRun(drawOptions(seed, workload)).run();
+  const { failure, stats } = createRun({ ...drawOptions(seed, workload), ...ORIGINAL[seed] }).run();
   expect(failure).toBeNull();
   expect(stats.refused).not.toEqual([]);
 });
