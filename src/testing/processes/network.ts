@@ -1,9 +1,9 @@
+import { DelayLine } from '../../host/delay-line.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
-import { DelayLine } from './delay-line.ts';
 import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
 import { createServices, type Service } from './services.ts';

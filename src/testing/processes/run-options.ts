@@ -1,11 +1,11 @@
 import { join } from 'node:path';
+import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
 import type { Mix, Settings, Workload } from '../workloads/workload.ts';
 import { timeoutMsFor } from './clients.ts';
 import type { ClusterOptions } from './cluster.ts';
 import type { Latency } from './network.ts';
-import type { TraceHost } from './run-trace.ts';
 
 /** What a run does: its cluster, its load and its faults. */
 export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeoutMs'> & {

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
+import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
@@ -18,7 +19,6 @@ import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
-import { RunTrace } from './run-trace.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;

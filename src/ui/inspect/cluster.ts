@@ -4,7 +4,6 @@ import { monotonicMs, monotonicOriginMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { openRequest, requestJson } from '../../host/request-json.ts';
-import { RunTrace } from '../../testing/processes/run-trace.ts';
 import {
   type ReceiveRecord,
   type SendRecord,
@@ -13,6 +12,7 @@ import {
   type TraceHeader,
   type TraceSink,
 } from '../../trace/format.ts';
+import { RunTrace } from '../../trace/run-trace.ts';
 
 /** Follows the nodes of a running cluster (`GET /trace`), and merges what they do into one trace. */
 

@@ -1,4 +1,4 @@
-import { DueQueue } from '../../util/due-queue.ts';
+import { DueQueue } from '../util/due-queue.ts';
 
 /** How much too early a message may arrive, because timers count in whole milliseconds. */
 const TOLERANCE_MS = 0.5;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { RunTrace } from '../../../src/testing/processes/run-trace.ts';
-import type { TraceRecord } from '../../../src/trace/format.ts';
+import type { TraceRecord } from '../../src/trace/format.ts';
+import { RunTrace } from '../../src/trace/run-trace.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { DelayLine } from '../../../src/testing/processes/delay-line.ts';
+import { DelayLine } from '../../src/host/delay-line.ts';
 
 beforeEach(() => {
   vi.useFakeTimers();

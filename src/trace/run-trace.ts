@@ -1,7 +1,7 @@
-import type { TraceRecord, TraceSink, VerdictRecord } from '../../trace/format.ts';
-import { parseHeader, parseRecord } from '../../trace/reader.ts';
-import { Tracer } from '../../trace/tracer.ts';
-import { DelayLine } from './delay-line.ts';
+import { DelayLine } from '../host/delay-line.ts';
+import type { TraceRecord, TraceSink, VerdictRecord } from './format.ts';
+import { parseHeader, parseRecord } from './reader.ts';
+import { Tracer } from './tracer.ts';
 
 /** The receiver of a run's trace. */
 export type TraceHost = {
