@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import * as esbuild from 'esbuild';
+import { checkedXState } from './checked-xstate.mjs';
 import { buildPages } from './pages.mjs';
 
 // The first `npx actorum` in a clone runs `prepare` once more. The build exists already.
@@ -203,7 +204,7 @@ await build({
   entryPoints: modules,
   packages: 'external',
   splitting: true,
-  plugins: [inlineMigrations, partsOfRxjs],
+  plugins: [checkedXState, inlineMigrations, partsOfRxjs],
 });
 
 // Jest cannot require an ES module. Node can, and selects that one through the condition `module-sync`.
@@ -211,6 +212,7 @@ await build({
   ...common,
   entryPoints: { client: modules.client },
   packages: 'external',
+  plugins: [checkedXState],
   format: 'cjs',
   outExtension: { '.js': '.cjs' },
 });

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as esbuild from 'esbuild';
+import { checkedXState } from './checked-xstate.mjs';
 
 const [folder] = process.argv.slice(2);
 if (folder === undefined) throw new Error('name the folder for the package, such as dist/actorum-client');
@@ -40,6 +41,7 @@ const options = {
   // An import of a module of Node fails the build.
   platform: 'neutral',
   external: Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }),
+  plugins: [checkedXState],
   target: 'es2022',
   logLevel: 'warning',
 };

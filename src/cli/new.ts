@@ -112,7 +112,7 @@ function createApp(directory: string): string {
         actorum: ownSpecifier(root, directory),
         react: '^19.0.0',
         'react-dom': '^19.0.0',
-        xstate: '^5.31.0',
+        xstate: '~5.33.0',
       },
       devDependencies: {
         '@types/node': '^20.19.0',
