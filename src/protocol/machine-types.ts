@@ -83,10 +83,16 @@ export type PersistedTimer = {
   readonly due: number | null;
   /** The id by which the machine cancels the timer. */
   readonly id?: string;
-  /** The path of ids from the root actor to the child that set the timer. */
-  readonly child?: readonly string[];
+  /** The path of ids from the root actor to the child that set the timer. A number stands for an unlisted child. */
+  readonly child?: readonly (string | number)[];
+  /** Set if a later timer has reused the `id`, so that this one can no longer be cancelled. */
+  readonly isShadowed?: true;
   /** The receiver of a delayed `sendTo`, as a persisted ref. */
-  readonly to?: { readonly xstate$$type: 1; readonly id: string };
+  readonly to?: {
+    readonly xstate$$type: 1;
+    readonly id: string;
+    readonly path?: readonly (string | number)[] | null;
+  };
 };
 
 /** An actor exported in XState's format. `createActor(machine, { snapshot })` restores it without its timers. */

@@ -35,24 +35,49 @@ function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
       : undefined;
 }
 
+/** About how many characters repeated objects may take: a base, a share for each other character, and a maximum. */
+const REPEATS = { base: 300_000, perCharacter: 500, most: 4_000_000 } as const;
+
+/** JSON repeats a shared object once for every path to it, which can take exponential time. This counts the repeats. */
+export class Repeats {
+  readonly seen = new Set<object>();
+  #unique = 0;
+  #repeated = 0;
+
+  /** Counts a field, and returns false once the repeated ones exceed their limit. */
+  add(length: number, isRepeated: boolean): boolean {
+    if (isRepeated) this.#repeated += length;
+    else this.#unique += length;
+    return this.#repeated <= Math.min(REPEATS.most, REPEATS.base + REPEATS.perCharacter * this.#unique);
+  }
+}
+
 /**
  * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields and their cause, and an
  * object within itself null. The rest follows `JSON.stringify`.
  *
  * @param types gets the kinds of the changed values, with paths that begin with `root`
  * @param onLoss called for each value that `types` cannot bring back
+ * @throws RangeError if shared objects would be repeated too often
  */
 export function plainText(
   value: unknown,
   types?: Types,
   root: readonly string[] = [],
   onLoss?: (what: string, path: readonly string[]) => void,
+  repeats = new Repeats(),
 ): JsonText {
   /** The objects from the root to the current one: each as it was given, and as it is written. */
-  const outer: (readonly [given: object, written: object, name: string])[] = [];
+  const outer: (readonly [given: object, written: object, name: string, isRepeated: boolean])[] = [];
   const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
   const text = JSON.stringify(value, function (this: Fields, name, given: unknown) {
     while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
+    const length =
+      (Array.isArray(this) ? 2 : name.length + 5) + (typeof given === 'string' ? given.length : 0);
+    if (!repeats.add(length, outer.at(-1)?.[3] === true))
+      throw new RangeError(
+        `${pathOf(name).slice(0, 6).join('.')} has shared or circular objects, which JSON would repeat too often; refer to them by id`,
+      );
     if (types !== undefined) {
       const original = this[name];
       // In a request, an undefined field counts as missing, as options and schemas expect.
@@ -81,7 +106,10 @@ export function plainText(
               ...('cause' in given && { cause: given.cause }),
             }
           : given;
-    outer.push([given, written, name]);
+    // `toJSON` may return a new object each time.
+    const identity = this[name] as object;
+    outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity)]);
+    repeats.seen.add(identity);
     return written;
   });
   return (text ?? 'null') as JsonText;

@@ -41,8 +41,8 @@ function isEncodedListing(listing: unknown): boolean {
 
 export function isOutboxMessage(value: unknown): boolean {
   if (!isFields(value)) return false;
-  const { id, from, to, event, child = '', idempotencyKey = '' } = value;
-  return [id, from, to, event, child, idempotencyKey].every((field) => typeof field === 'string');
+  const { id, from, to, event, child = '', invocation = '', idempotencyKey = '' } = value;
+  return [id, from, to, event, child, invocation, idempotencyKey].every((field) => typeof field === 'string');
 }
 
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */

@@ -10,6 +10,10 @@ type Any = any;
 
 /** The outside world of one copy of a machine: the work that is open, by labels that both copies give alike. */
 export class World {
+  /** For each attempt of a promise that was aborted, a function with which it still sends to its parent and siblings. */
+  readonly abandoned: (() => void)[] = [];
+  /** While this is true, the root throws on most events. */
+  hasBug = false;
   readonly open = new Map<
     string,
     { readonly end: (value: unknown, isError: boolean) => void; readonly got: string[] }
@@ -25,6 +29,16 @@ export class World {
     return { got, close: () => void (this.open.get(label) === entry && this.open.delete(label)) };
   }
 }
+
+/** A promise is retried after this time. */
+export const TIMEOUT_MS = 100_000;
+
+/** One release of the code. Only child machines differ between releases. */
+export type Build = {
+  /** Each migration adds 1 to `context.version`, so that field shows a missed or repeated migration. */
+  readonly version: number;
+  readonly change?: 'lacks children' | 'migrates to the end';
+};
 
 export class Point {
   x: number;
@@ -59,9 +73,12 @@ export function randomSystem(
   tape: Tape,
   world: World,
   widths: readonly number[] = [],
+  build: Build = { version: 0 },
   depth = 0,
 ): XState.AnyStateMachine {
-  const children = depth < 2 ? tape.list(2, () => randomSystem(x, tape, world, widths, depth + 1)) : [];
+  const children = Array.from({ length: depth < 2 ? 1 + tape.below(2) : 0 }, () =>
+    randomSystem(x, tape, world, widths, build, depth + 1),
+  );
   const actors: Any = {
     ...workers(x, world),
     ...Object.fromEntries(children.map((one, i) => [`machine${i}`, one])),
@@ -74,6 +91,9 @@ export function randomSystem(
   const input = () => {
     const index = ++places;
     return ({ context, self }: Any) => ({ label: `${context.label}/${index}.${context.n}`, parent: self });
+  };
+  const crash = () => {
+    if (world.hasBug && depth === 0) throw new Error('a passing bug');
   };
   const count = x.assign({ n: ({ context }: Any) => context.n + 1 });
   const note = x.assign({
@@ -142,7 +162,7 @@ export function randomSystem(
   const transition = (targets: readonly string[]) => ({
     ...(tape.chance(2, 3) ? { target: tape.pick(targets), reenter: tape.chance(1, 2) } : {}),
     ...(tape.chance(1, 5) ? { guard: ({ context }: Any) => context.n % 2 === 0 } : {}),
-    actions: [count, note, ...actions()],
+    actions: [crash, count, note, ...actions()],
   });
   /** Regions that become ready with different events. After the event D, their `always` transitions compete. */
   const race = () => {
@@ -197,7 +217,7 @@ export function randomSystem(
       ...nested,
     };
   };
-  const targets = [...names, ...names, ...(depth > 0 || tape.chance(1, 4) ? ['end'] : [])];
+  const targets = depth > 0 ? [...names, 'end'] : [...names, ...names, ...(tape.chance(1, 4) ? ['end'] : [])];
   const width = widths[depth] ?? 0;
   const wide = width > 0 && {
     entry: Array.from({ length: width }, (_, i) =>
@@ -212,12 +232,32 @@ export function randomSystem(
       D: { actions: [count, x.stopChild(({ context }: Any) => `w${context.n % width}`)] },
     },
   };
-  return x.setup({ actors }).createMachine({
+  const migrate = ({ value, context }: Any) => ({
+    value: build.change === 'migrates to the end' ? 'end' : value,
+    context: { ...context, version: context.version + 1 },
+  });
+  const earlier = Array.from({ length: depth > 0 ? build.version : 0 }, (_, version) => version || '');
+  const retryIf = (error: Any) => error?.name === 'TimeoutError';
+  return x.setup({ actors: build.change === 'lacks children' ? workers(x, world) : actors }).createMachine({
     id: `m${depth}`,
-    meta: { classes: { Point } },
+    ...(earlier.length > 0 && { version: String(build.version) }),
+    meta: {
+      classes: { Point },
+      sources: {
+        promise: {
+          timeoutMs: TIMEOUT_MS,
+          retries: Number.POSITIVE_INFINITY,
+          retryIf,
+          backoffMs: 1,
+          maxBackoffMs: 1,
+        },
+      },
+      ...(earlier.length > 0 && { migrate: Object.fromEntries(earlier.map((from) => [from, migrate])) }),
+    },
     context: ({ input }: Any) => ({
       label: input.label ?? '',
       parent: input.parent,
+      ...(depth > 0 && { version: build.version }),
       n: 0,
       log: [],
       refs: [],
@@ -239,7 +279,13 @@ function workers(x: typeof XState, world: World) {
             close();
             (isError ? reject : resolve)(value);
           });
-          signal.addEventListener('abort', close);
+          signal.addEventListener('abort', () => {
+            close();
+            world.abandoned.push(() => {
+              const { children = {} } = input.parent.getSnapshot();
+              for (const ref of [input.parent, ...Object.values(children)]) ref.send({ type: 'A' });
+            });
+          });
         }),
     ),
     callback: x.fromCallback(({ input, self, sendBack, receive }: Any) => {

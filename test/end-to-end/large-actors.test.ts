@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { ServedCluster } from '../server/served-cluster.ts';
+import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
 
@@ -59,3 +59,40 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     },
   );
 });
+
+it.runIf(SOAK)(
+  'every result of a fan-out counts once, in 20 kills of the leader',
+  { timeout: 1_800_000 },
+  async () => {
+    const size = 300;
+    const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000'];
+    const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
+    const client = connect(nodes.urls, { deadlineMs: PATIENCE.timeout, timeoutMs: 30_000 });
+    onTestFinished(() => {
+      client.close();
+      return nodes.end();
+    });
+    for (let round = 0; round < 20; round += 1) {
+      const ledger = join(nodes.directory, `ledger-${round}`);
+      const actor = client.actor('fanOut', `${round}`);
+      await actor.create({ input: { size, ledger } });
+      const readItems = async (): Promise<number[]> => (await actor.getSnapshot())?.context.items;
+      await expect
+        .poll(async () => (await readItems()).length, { ...PATIENCE, interval: 5 })
+        .toBeGreaterThan(9 * round);
+      const leader = await leaderOf(nodes.urls);
+      await nodes.stop(leader, 'SIGKILL');
+      writeFileSync(`${ledger}.gate`, '');
+      nodes.run(leader, ...options);
+      await nodes.ready(leader);
+
+      await expect.poll(() => actor.getSnapshot(), PATIENCE).toMatchObject({ status: 'done' });
+      const items = await readItems();
+      const steps = (await actor.history()).filter(({ cause }) => cause === 'invocation');
+      const events = steps.flatMap(({ earlierEvents, event }) => [...earlierEvents, event]);
+      expect(items.toSorted((a, b) => a - b)).toEqual([...Array(size).keys()]);
+      expect(events).toMatchObject(items.map((output) => ({ output })));
+      expect(new Set(readFileSync(ledger, 'utf8').trim().split('\n')).size).toBe(size);
+    }
+  },
+);

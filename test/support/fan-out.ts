@@ -28,6 +28,7 @@ export const fanOut = setup({
   actors: { job },
 }).createMachine({
   id: 'fanOut',
+  meta: { history: 1000 },
   context: ({ input }) => ({ ...input, items: [] }),
   initial: 'waiting',
   states: {

@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { ActorType } from '../model/actor-types.ts';
+import { Capture } from '../model/capture.ts';
 import { ChildIndex } from '../model/details.ts';
 import type { InvocationResult } from '../model/environment.ts';
 import { parseDetails, splitName } from '../model/record.ts';
@@ -32,8 +33,12 @@ type InvokingActor = {
   /** The running attempts, keyed by invocation key. */
   readonly running: Map<string, Attempt>;
   /** Events buffered for callback actors that have not started yet, keyed by invocation key. */
-  readonly early: Map<string, AnyEventObject[]>;
+  readonly early: Map<string, EarlyEvents>;
+  /** The keys of the callbacks that have failed, until that is committed. They get no further events. */
+  readonly failed: Set<string>;
 };
+
+type EarlyEvents = Pick<InvocationUpdate, 'rows'> & { readonly events: Capture<AnyEventObject>[] };
 
 type Attempt = {
   readonly order: Omit<AttemptOrder, 'row'>;
@@ -44,7 +49,9 @@ type Attempt = {
   /** The outcome of the attempt, or undefined while it is running. */
   outcome?: AttemptOutcome;
   error?: unknown;
-  /** Set once the attempt has sent too many events. Its further events are dropped. */
+  /** Set if the machine gets the attempt's own result. As in XState, its code may then still send events. */
+  isFinal?: boolean;
+  /** Set once the attempt has sent too many events, or a late one. Its further events are dropped. */
   isMuted?: true;
 };
 
@@ -60,6 +67,8 @@ export class Attempts {
   readonly #attempts = new Map<number, Attempt>();
   /** Rows of earlier code as the current code would store them. Many attempts can start from one row. */
   readonly #upgraded = new WeakMap<ActorRow, ActorRow>();
+  /** The id of the latest attempt that the node has not ordered. The node's own ids are positive. */
+  #ownId = 0;
 
   constructor(host: AttemptsHost) {
     this.#host = host;
@@ -71,7 +80,7 @@ export class Attempts {
    * @param isInvoking whether the actor still has unfinished invocations
    */
   follow(name: string, isInvoking: boolean, update: InvocationUpdate | undefined): void {
-    const { live = null, forCallbacks = [], ended = [] } = update ?? {};
+    const { live = null, forCallbacks = [], rows = [], ended = [] } = update ?? {};
     const actor = this.#getActor(name);
     const onError = (error: unknown) =>
       this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
@@ -79,10 +88,14 @@ export class Attempts {
     for (const [key, event] of forCallbacks) {
       const attempt = actor.running.get(key);
       if (attempt !== undefined) this.#forward(attempt, event);
-      else if (actor.early.has(key)) actor.early.get(key)?.push(event);
-      else actor.early.set(key, [event]);
+      else if (actor.early.has(key)) actor.early.get(key)?.events.push(event);
+      else if (!actor.failed.has(key)) actor.early.set(key, { rows, events: [event] });
     }
-    for (const key of ended) actor.early.delete(key);
+    for (const key of isInvoking ? ended : actor.early.keys()) {
+      this.#deliverLastEvents(name, actor, key);
+      actor.early.delete(key);
+      actor.failed.delete(key);
+    }
     if (!isInvoking) this.#actors.delete(name);
   }
 
@@ -96,7 +109,7 @@ export class Attempts {
     this.#attempts.set(id, attempt);
     actor.running.set(child.key, attempt);
     this.#call(attempt, () => this.#startWork(attempt, row));
-    for (const event of actor.early.get(child.key) ?? []) this.#forward(attempt, event);
+    for (const event of actor.early.get(child.key)?.events ?? []) this.#forward(attempt, event);
     actor.early.delete(child.key);
   }
 
@@ -133,12 +146,25 @@ export class Attempts {
     }
   }
 
+  /** Runs a callback that ends before the node has restarted it, just long enough to pass it the waiting events. */
+  #deliverLastEvents(name: string, { early }: InvokingActor, key: string): void {
+    for (const row of early.get(key)?.rows ?? []) {
+      const child = ChildIndex.of(parseDetails(row, name)).get(key);
+      if (child?.invocation === undefined) continue;
+      const { invocation } = child;
+      const id = --this.#ownId;
+      this.start({ id, name, epoch: invocation.epoch, token: key, row, child, invocation });
+      return this.stop(id);
+    }
+  }
+
   #getActor(name: string): InvokingActor {
     const actor = this.#actors.get(name) ?? {
       refs: new CommittedRefs(),
       progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#complain(name, problem)),
       running: new Map(),
       early: new Map(),
+      failed: new Set(),
     };
     this.#actors.set(name, actor);
     return actor;
@@ -158,8 +184,18 @@ export class Attempts {
       const isOwn = source.isPromise && from === child.key && to[1] === child.key;
       if (isOwn && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
       if (isOwn && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });
+      if (isAbandoned(attempt)) {
+        attempt.isMuted = true;
+        return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
+      }
       // A callback actor may run for days, so each event that it sends starts a new trace.
-      context.sendLater(sender, from, to, event, source.isPromise ? traced?.traceparent : undefined);
+      context.sendLater(
+        sender,
+        from,
+        to,
+        event,
+        source.isPromise ? { traceparent: traced?.traceparent } : undefined,
+      );
     };
     const type = types.get(splitName(name)[0]) as ActorType;
     const live = new LiveActor(types, type, name, { ...context, sendLater });
@@ -184,7 +220,7 @@ export class Attempts {
       startLogic: () => {
         // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
         self.on('*', (event) => this.#reportProgress(attempt, event));
-        actor.refs.connect(live, self);
+        actor.refs.connect(live, self, () => isAbandoned(attempt));
         if (source.isPromise) xstate.identify(self, child.key, child.key);
         return xstate.startWork(self, logic);
       },
@@ -229,11 +265,12 @@ export class Attempts {
     const { order, source } = attempt;
     const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
     if ((order.invocation.failures ?? 0) >= retries) return this.#finish(attempt, result);
+    const captured = new Capture(result.error, this.#host.types.codec);
     this.#host.enqueue(order.name, () => {
       try {
-        if (source.retryIf !== undefined && !source.retryIf(result.error))
-          return this.#finish(attempt, result);
-        const retriedError = describeError(result.error).slice(0, MAX_ERROR_LENGTH);
+        const error = captured.restore();
+        if (source.retryIf !== undefined && !source.retryIf(error)) return this.#finish(attempt, { error });
+        const retriedError = describeError(error).slice(0, MAX_ERROR_LENGTH);
         this.#host.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
       } catch (error) {
         this.#finish(attempt, { error });
@@ -241,15 +278,20 @@ export class Attempts {
     });
   }
 
-  #finish({ order, outcome = 'stopped', traced }: Attempt, result: InvocationResult): void {
+  #finish(attempt: Attempt, result: InvocationResult): void {
+    const { order, actor, outcome = 'stopped', traced } = attempt;
     const { id, name, child, epoch, token } = order;
     const { sendLater } = this.#host.createContext(epoch, token);
-    sendLater(name, child.key, [name, child.key], endOfInvocation(result), traced?.traceparent);
+    attempt.isFinal = outcome !== 'timeout';
+    if (order.invocation.kind === 'callback' && this.#attempts.has(id)) actor.failed.add(child.key);
+    sendLater(name, child.key, [name, child.key], endOfInvocation(result), {
+      traceparent: traced?.traceparent,
+    });
     this.#host.report({ type: 'settled', id, outcome });
   }
 
-  #forward(attempt: Attempt, event: AnyEventObject): void {
-    this.#call(attempt, () => attempt.work?.receive(event));
+  #forward(attempt: Attempt, event: Capture<AnyEventObject>): void {
+    this.#call(attempt, () => attempt.work?.receive(event.restore()));
   }
 
   /** Queues a call into an attempt's user code. If the call throws, the attempt fails with that error, as in XState. */
@@ -273,6 +315,11 @@ export class Attempts {
       text: `${formatName(actor)} ${problem}`,
     });
   }
+}
+
+/** Reports whether an attempt has timed out, was stopped, or has failed and is retried. */
+function isAbandoned(attempt: Attempt): boolean {
+  return attempt.outcome !== undefined && !attempt.isFinal;
 }
 
 /** Builds the XState event that resolves or rejects an invoked child with the given result. */

@@ -1,4 +1,5 @@
 import type { AnyEventObject, Observer } from 'xstate';
+import { replaceObjects } from '../../util/containers.ts';
 import { refusing } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { LiveActor } from '../step/live-actor.ts';
@@ -26,11 +27,13 @@ export class CommittedRefs {
    * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
    * change the copy throw instead.
    * @param self the invoked child that is running in `live`. Its emitted events reach listeners in all copies
+   * @param isAbandoned whether the attempt of `self` may no longer send events
    */
-  connect(live: LiveActor, self?: xstate.Actor): void {
+  connect(live: LiveActor, self?: xstate.Actor, isAbandoned = () => false): void {
+    const guard = <T>(value: T) => (isAbandoned() ? sendThrough(live, value) : value);
     const refuse = (method: string) =>
       refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
-    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
+    const listAll = () => guard(live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root)));
     xstate.redirectSystem(live.root, listAll, refuse);
     self?.on('*', (event) => this.#emit(self.sessionId, event));
     // An invocation can run for days, and must not keep an old row of its actor in memory.
@@ -40,7 +43,7 @@ export class CommittedRefs {
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
         const latest = (this.#latest ?? live).findActor(key);
-        if (latest !== undefined && actor !== self) return xstate.snapshotOf(latest);
+        if (latest !== undefined && actor !== self) return guard(xstate.snapshotOf(latest));
         const own = xstate.snapshotOf(actor);
         const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
         // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
@@ -99,4 +102,16 @@ export class CommittedRefs {
     this.#watchers.add(watcher);
     return { unsubscribe: () => void this.#watchers.delete(watcher) };
   }
+}
+
+/** Makes the refs within a value send through `live`. They belong to a later step's copy, which knows no attempt. */
+function sendThrough<T>(live: LiveActor, value: T): T {
+  return replaceObjects(value, (one) => {
+    if (live.addressOf(one) === undefined) return one;
+    const ref = one as xstate.Actor;
+    return Object.create(ref, {
+      send: { value: (event: AnyEventObject) => live.relay(undefined, ref, event) },
+      getSnapshot: { value: () => sendThrough(live, ref.getSnapshot()) },
+    });
+  });
 }

@@ -2,7 +2,7 @@ import type { ActorRow, ActorSummary } from '../../../machines/durable/changes.t
 import type { Resting } from '../../../machines/durable/durable-actor.machine.ts';
 import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorView } from '../../../machines/operations.ts';
-import { plainText, type Types, withTypes } from '../../protocol/rich-json.ts';
+import { plainText, Repeats, type Types, withTypes } from '../../protocol/rich-json.ts';
 import { storageFault } from '../../protocol/values.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
@@ -52,8 +52,10 @@ export function encodeView(
     else hiddenDates.push(path);
   }
   for (const [, path] of patches.unset ?? []) if (isShown(path)) types.push(['undefined', ...path]);
+  const repeats = patches.others && new Repeats();
   for (const [position, path] of (patches.others?.paths ?? []).entries())
-    if (isShown(path)) setAt(plain, path, JSON.parse(plainText(copies[position], types, path)));
+    if (isShown(path))
+      setAt(plain, path, JSON.parse(plainText(copies[position], types, path, undefined, repeats)));
   const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
   const json = viewText(value, status, plain.context, plain.output);
   const view = withTypes(json, types);

@@ -166,7 +166,7 @@ export class Codec {
     const paths = others.map(({ path }) => path);
     const expand = (path: string) => path.replace(/^\[(\d+)\]/, (_, at) => formatPath(paths[at] ?? []));
     const visited = new Set<object>();
-    const text = this.#stringify(
+    const text = this.stringify(
       others.map(({ value }) => value),
       (path) => pathOf(expand(path)),
       refs,
@@ -176,7 +176,7 @@ export class Codec {
     if (shared === undefined && [...visited].some((one) => seen.has(one)))
       return this.split(fields, pathOf, refs, visited);
     try {
-      return { plain, patches: { ...patches, others: { paths, text } }, copies: this.#parse(text, refs) };
+      return { plain, patches: { ...patches, others: { paths, text } }, copies: this.parse(text, refs) };
     } catch (error) {
       throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
     }
@@ -189,7 +189,7 @@ export class Codec {
   patch(plain: object, patches: Patches, refs?: Refs): void {
     applyPatches(plain, patches, {
       refOf: (address) => refs?.refOf(address),
-      parseOthers: (text) => this.#parse(text, refs),
+      parseOthers: (text) => this.parse(text, refs),
     });
   }
 
@@ -215,12 +215,15 @@ export class Codec {
     );
   }
 
-  /** @param visited gets every object within the values */
-  #stringify(
+  /**
+   * Serializes values with devalue alone, for `parse`.
+   * @param visited gets every object within the values
+   */
+  stringify(
     values: readonly unknown[],
     pathOf: (path: string) => string,
     refs: Refs | undefined,
-    visited: Set<object>,
+    visited = new Set<object>(),
   ): string {
     const objects = (reduce: (one: object) => unknown) => (one: unknown) =>
       typeof one === 'object' && one !== null && reduce(one);
@@ -242,7 +245,7 @@ export class Codec {
     }
   }
 
-  #parse(text: string, refs?: Refs): readonly unknown[] {
+  parse(text: string, refs?: Refs): readonly unknown[] {
     // With circular references, an object is created before all its fields have been decoded. Remember each object, so
     // that its fields can be assigned again once decoding has finished.
     const revived = new Map<object, { readonly object: object; fill(): void }>();
@@ -370,6 +373,7 @@ function unlessEmpty<T>(list: readonly T[]): readonly T[] | undefined {
 }
 
 function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
+  if ($data !== undefined) return;
   for (const [stored, field] of Object.entries(fields)) {
     const name = stored.startsWith('$') ? stored.slice(1) : stored;
     define(instance, name, field, !($hidden as string[]).includes(name));

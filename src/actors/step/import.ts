@@ -2,11 +2,12 @@ import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import { define, replaceObjects } from '../../util/containers.ts';
 import { knowsEvent } from '../model/actor-types.ts';
-import { splitName } from '../model/record.ts';
+import { type MachineRecord, splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
+import { applyExactValues, EXACT_VALUES } from './exact-values.ts';
 import type { LiveActor } from './live-actor.ts';
 import { checkValue, enter } from './restore.ts';
 
@@ -21,11 +22,14 @@ const OBJECT = v.custom<{ readonly [name: string]: unknown }>(
   (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
   'it must be an object',
 );
+/** A path from the root: keys of `children`, and positions in `actorum.unlisted`. */
+const PLACES = v.array(v.union([v.string(), v.number()]));
 const TIMER = v.strictObject({
   event: v.union([v.string(), v.looseObject({ type: v.string() })]),
   due: v.nullable(v.pipe(v.number('it must be a time in Unix milliseconds'), v.minValue(0), v.finite())),
   id: v.optional(v.string()),
-  child: v.optional(v.array(v.string()), []),
+  child: v.optional(PLACES, []),
+  isShadowed: v.optional(v.literal(true)),
   to: v.optional(v.unknown()),
 });
 const BODY = v.strictObject(
@@ -37,10 +41,23 @@ const BODY = v.strictObject(
   'the fields are snapshot, timers and promises',
 );
 const STATUS = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
+const FAMILY = v.object({
+  children: v.optional(OBJECT, {}),
+  actorum: v.optional(
+    v.object({
+      version: v.optional(v.string()),
+      order: v.optional(v.array(v.string())),
+      unlisted: v.optional(v.array(OBJECT), []),
+      /** The ids of the active `invoke`s that have no child. */
+      stopped: v.optional(v.array(v.string()), []),
+      values: v.optional(EXACT_VALUES),
+    }),
+    {},
+  ),
+});
 const MACHINE = v.object({
   value: v.union([v.string(), OBJECT]),
   context: OBJECT,
-  children: v.optional(OBJECT, {}),
   historyValue: v.nullish(v.record(v.string(), v.array(v.object({ id: v.string() }))), {}),
 });
 const CHILD = v.object({
@@ -48,8 +65,20 @@ const CHILD = v.object({
   src: v.string('it must be a name from setup({ actors })'),
   systemId: v.nullish(v.string()),
   syncSnapshot: v.nullish(v.boolean()),
+  actorum: v.optional(
+    v.partial(v.object({ id: v.string(), isRunning: v.boolean(), isUnread: v.boolean() })),
+    {},
+  ),
 });
-const REF = v.object({ xstate$$type: v.literal(1), id: v.string(), child: v.optional(v.string()) });
+const REF = v.object({
+  xstate$$type: v.literal(1),
+  id: v.string(),
+  /** Null for a child that no longer exists. */
+  path: v.nullish(PLACES),
+  /** Whether `id` names another durable actor, and `child` one of its children. */
+  isDurable: v.optional(v.boolean()),
+  child: v.optional(v.string()),
+});
 const GENERATED_ID = /^x:(\d{1,15})$/;
 
 /** A part of a snapshot does not fit the machine. */
@@ -88,14 +117,15 @@ export function checkImport(live: LiveActor, body: unknown): Issue | null {
 /** The root or a descendant, with its persisted snapshot and the path of that in the request. */
 type Part = {
   readonly actor: Actor;
-  readonly logic: AnyActorLogic;
+  /** Null for a finished child that the exporting code could not read. */
+  readonly logic: AnyActorLogic | null;
   readonly persisted: Snapshot;
   readonly path: Path;
   readonly parent: Part | null;
-  readonly children: Map<string, Part>;
+  readonly children: Map<string | number, Part>;
   readonly isRunning: boolean;
   /** The events of its active `after`s that the request has not listed. */
-  readonly unlisted: Set<string>;
+  readonly unsetAfters: Set<string>;
 };
 
 class Importer {
@@ -103,6 +133,8 @@ class Importer {
   /** Parents precede their children. */
   readonly #parts: Part[] = [];
   readonly #systemIds: Set<string | undefined>;
+  /** The objects within the exact values of an export. None of them stands for a ref. */
+  readonly #exact = new Set<object>();
   /** The id that the root had in its former process, once a ref has shown it. */
   #rootId: string | undefined;
 
@@ -114,25 +146,32 @@ class Importer {
   /** Returns the open promises that must fail. */
   build(body: unknown): readonly Actor[] {
     const live = this.#live;
-    const { snapshot, timers, promises } = parse(BODY, body, []);
+    const { snapshot, promises } = parse(BODY, body, []);
     if (snapshot.status !== 'active' && snapshot.status !== 'done')
       throw new Misfit(
         ['snapshot', 'status'],
         `it is ${JSON.stringify(snapshot.status)}; it must be "active" or "done"`,
       );
     // A ref can point to any actor, so all of them must exist before the first one gets its data.
-    const root = this.#add(live.root, live.type.machine, snapshot, ['snapshot'], null);
+    const root = this.#add(live.root, live.type.machine, snapshot, ['snapshot'], null, true);
+    this.#restoreValues(root, body);
     live.phase = 'loading';
     for (const part of this.#parts) this.#fill(part);
     const running = this.#parts.filter(({ isRunning }) => isRunning);
     for (const { actor } of running) actor.start();
+    // XState would start the finished children of an actor again, so it gets them only now.
+    for (const { actor, children } of this.#parts) {
+      for (const [slot, child] of children)
+        if (typeof slot === 'string') define(xstate.childrenOf(actor), slot, child.actor);
+    }
     live.phase = 'stepping';
 
-    for (const [position, timer] of timers.entries()) this.#setTimer(root, timer, ['timers', position]);
-    for (const { actor, unlisted } of running)
-      for (const node of listActive(actor)) enter(live, actor, node, [...unlisted]);
+    const { timers } = parse(BODY, body, []);
+    for (const [position, timer] of timers.entries()) this.#setTimer(timer, ['timers', position]);
+    for (const { actor, unsetAfters } of running)
+      for (const node of listActive(actor)) enter(live, actor, node, [...unsetAfters]);
 
-    const open = running.filter(({ logic }) => xstate.detectInvocationKind(logic) === 'promise');
+    const open = running.filter(({ logic }) => logic && xstate.detectInvocationKind(logic) === 'promise');
     if (open[0] !== undefined && promises === undefined)
       throw new Misfit(
         open[0].path.slice(0, -1),
@@ -141,8 +180,15 @@ class Importer {
     return promises === 'fail' ? open.map(({ actor }) => actor) : [];
   }
 
-  #add(actor: Actor, logic: AnyActorLogic, given: object, path: Path, parent: Part | null): Part {
-    const isRunning = parse(STATUS, given, path).status === 'active' && parent?.isRunning !== false;
+  #add(
+    actor: Actor,
+    logic: Part['logic'],
+    given: object,
+    path: Path,
+    parent: Part | null,
+    mayRun: boolean,
+  ): Part {
+    const isRunning = parse(STATUS, given, path).status === 'active' && mayRun;
     const part: Part = {
       actor,
       logic,
@@ -150,21 +196,20 @@ class Importer {
       path,
       parent,
       children: new Map(),
-      unlisted: new Set(),
+      unsetAfters: new Set(),
       isRunning,
     };
     this.#parts.push(part);
     if (!isRunning) xstate.markEnded(actor);
     const machine = xstate.machineOf(logic);
-    if (machine === null) {
+    if (logic !== null && machine === null) {
       if ('historyValue' in given)
         throw new Misfit(path, `it belongs to a machine, and "${actor.src}" is none`);
       return part;
     }
-    const { value, children, historyValue } = parse(MACHINE, given, path);
-    const resolved = resolveState(machine, value, part);
-    xstate.setLogic(actor, logic, { ...resolved, historyValue: resolveHistory(machine, historyValue, path) });
-    for (const event of xstate.listAfters(resolved)) part.unlisted.add(event);
+    const { children, actorum: own } = parse(FAMILY, given, path);
+    if (machine === null) this.#live.adoptUnread(actor, { status: 'stopped' }, own);
+    else this.#setState(part, machine, own);
     const invokes = isRunning ? listActive(actor).flatMap(({ invoke }) => invoke) : [];
     for (const [id, child] of Object.entries(children))
       this.#addChild(
@@ -173,7 +218,10 @@ class Importer {
         child,
         invokes.find((invoke) => invoke.id === id),
       );
-    const awaited = invokes.find(({ id, onDone }) => onDone !== undefined && !part.children.has(id));
+    for (const [position, child] of own.unlisted.entries()) this.#addChild(part, position, child, undefined);
+    const awaited = invokes.find(
+      ({ id, onDone }) => onDone !== undefined && !part.children.has(id) && !own.stopped.includes(id),
+    );
     if (awaited !== undefined)
       throw new Misfit(
         [...path, 'children', awaited.id],
@@ -182,16 +230,40 @@ class Importer {
     return part;
   }
 
+  #setState(part: Part, machine: AnyStateMachine, { version, order }: MachineRecord): void {
+    const { actor, logic, persisted, path } = part;
+    const present = this.#live.versionOf(actor, machine);
+    if (version !== undefined && version !== present)
+      throw new Misfit(
+        [...path, 'actorum', 'version'],
+        `it is "${version}", but this code has "${present}", and an import runs no migration; export the actor with this code`,
+      );
+    const { value, historyValue } = parse(MACHINE, persisted, path);
+    const resolved = resolveState(machine, value, part);
+    xstate.setLogic(actor, logic as AnyActorLogic, {
+      ...resolved,
+      ...xstate.restoreOrder(resolved, order),
+      historyValue: resolveHistory(machine, historyValue, path),
+    });
+    for (const event of xstate.listAfters(resolved)) part.unsetAfters.add(event);
+  }
+
   #addChild(
     parent: Part,
-    id: string,
+    place: string | number,
     given: unknown,
     invoke: AnyStateNode['invoke'][number] | undefined,
   ): void {
     const live = this.#live;
-    const path = [...parent.path, 'children', id];
-    const { snapshot, src, systemId, syncSnapshot } = parse(CHILD, given, path);
-    const logic = live.types.findLogic(xstate.machineOf(parent.logic) as AnyStateMachine, src);
+    const path = [
+      ...parent.path,
+      ...(typeof place === 'string' ? ['children'] : ['actorum', 'unlisted']),
+      place,
+    ];
+    const { snapshot, src, systemId, syncSnapshot, actorum: own } = parse(CHILD, given, path);
+    const { id = String(place), isRunning = parent.isRunning } = own;
+    const above = xstate.machineOf(parent.logic);
+    const logic = above === null || own.isUnread ? null : live.types.findLogic(above, src);
     if (logic === undefined) throw new Misfit([...path, 'src'], `setup({ actors }) lacks "${src}"`);
     if (invoke !== undefined && invoke.src !== src)
       throw new Misfit(
@@ -199,12 +271,26 @@ class Importer {
         `it is "${src}", but the state invokes "${invoke.src}" under this id`,
       );
     const actor = xstate.createChild(parent.actor, undefined, { id, src });
-    live.adopt(actor, logic);
+    if (logic !== null) live.adopt(actor, logic);
     live.spawned = Math.max(live.spawned, numberOf(id) ?? 0);
-    const part = this.#add(actor, logic, snapshot, [...path, 'snapshot'], parent);
-    parent.children.set(id, part);
+    const part = this.#add(
+      actor,
+      logic,
+      snapshot,
+      [...path, 'snapshot'],
+      parent,
+      isRunning && logic !== null,
+    );
+    parent.children.set(place, part);
+    if (own.isRunning === undefined && !isRunning && snapshot.status === 'active')
+      Object.assign(snapshot, { status: 'stopped' });
     if (!part.isRunning) return;
-    if (invoke === undefined && src.startsWith(xstate.INLINE_INVOKE))
+    if (
+      invoke === undefined &&
+      parent.isRunning &&
+      typeof place === 'string' &&
+      src.startsWith(xstate.INLINE_INVOKE)
+    )
       throw new Misfit(path, 'no active state invokes this child; remove it, or correct the state value');
     const registered = invoke === undefined ? (systemId ?? undefined) : invoke.systemId;
     if (registered !== undefined && this.#systemIds.has(registered))
@@ -219,40 +305,80 @@ class Importer {
 
   #fill(part: Part): void {
     const { actor, logic, persisted, path } = part;
-    const status = persisted.status === 'active' && !part.isRunning ? 'stopped' : persisted.status;
-    if (xstate.machineOf(logic) === null) {
-      const data = this.#reviveRefs(part, { ...persisted, status }, path);
+    if (logic !== null && xstate.machineOf(logic) === null) {
+      const data = this.#reviveRefs(part, persisted, path);
       return xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data));
     }
-    const { context, output, error } = persisted;
+    const { status, value, context, output, error } = persisted;
     const data = this.#reviveRefs(part, { context, output, error }, path);
-    const children = {};
-    for (const [id, child] of part.children) define(children, id, child.actor);
-    xstate.setLogic(actor, logic, { ...xstate.snapshotOf(actor), ...data, status, children });
+    xstate.setLogic(actor, actor.logic, {
+      value,
+      ...xstate.snapshotOf(actor),
+      ...data,
+      status,
+      children: {},
+    });
+  }
+
+  #restoreValues(root: Part, body: unknown): void {
+    const { values } = parse(FAMILY, root.persisted, root.path).actorum;
+    if (values === undefined) return;
+    const path = [...root.path, 'actorum', 'values'];
+    try {
+      const restored = applyExactValues(this.#live.types.codec, body as object, values, {
+        addressOf: () => undefined,
+        refOf: ([marker = '']) => this.#reviveRefs(root, JSON.parse(marker), path),
+      });
+      replaceObjects(restored, (one) => {
+        this.#exact.add(one);
+        return one;
+      });
+    } catch (error) {
+      throw error instanceof Misfit ? error : new Misfit(path, describeError(error));
+    }
   }
 
   #reviveRefs<T>(holder: Part, value: T, path: Path): T {
     return replaceObjects(value, (one) => {
-      if (!('xstate$$type' in one) || !v.is(REF, one)) return one;
+      if (!('xstate$$type' in one) || this.#exact.has(one) || !v.is(REF, one)) return one;
       const ref = this.#findRef(holder, one);
       if (ref !== undefined) return ref;
       throw new Misfit(
         [...path, ...findPath(value, one)],
-        `no single actor of the snapshot has the id "${one.id}"; replace this ref with null, or set its id to the TYPE/ID of a durable actor`,
+        one.path === undefined
+          ? `no single actor of the snapshot has the id "${one.id}"; give this ref a path, replace it with null, or set its id to the TYPE/ID of a durable actor`
+          : `the snapshot has no actor at the path ${JSON.stringify(one.path)}`,
       );
     });
   }
 
-  /** An id is unique only among siblings, so the nearest actor with that id is meant. */
-  #findRef(holder: Part, { id, child }: v.InferOutput<typeof REF>): object | undefined {
+  #findPart(places: v.InferOutput<typeof PLACES>): Part | undefined {
+    return places.reduce((part, place) => part?.children.get(place), this.#parts[0]);
+  }
+
+  #findRef(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
     const live = this.#live;
-    for (let scope: Part | null = holder; scope !== null; scope = scope.parent)
-      if (scope.children.has(id)) return scope.children.get(id)?.actor;
+    if (ref.path === null) return live.refOf([live.name, 'ended']);
+    if (ref.path !== undefined) return this.#findPart(ref.path)?.actor;
+    return ref.isDurable ? this.#findDurable(ref) : this.#findById(holder, ref);
+  }
+
+  #findDurable({ id, child }: v.InferOutput<typeof REF>): object | undefined {
+    const name = this.#live.types.resolveAddress(id);
+    if (name === null) return undefined;
+    return this.#live.refOf(child === undefined ? [name] : [name, child]);
+  }
+
+  /** XState writes only the id of a ref, which means a child of its holder. Any other id must be unique. */
+  #findById(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
+    const live = this.#live;
+    const { id } = ref;
+    if (holder.children.has(id)) return holder.children.get(id)?.actor;
     if (id === this.#rootId) return live.root;
     const [first, second] = this.#parts.filter(({ actor }) => actor.id === id);
     if (first !== undefined) return second === undefined ? first.actor : undefined;
-    const name = live.types.resolveAddress(id);
-    if (name !== null) return live.refOf(child === undefined ? [name] : [name, child]);
+    const durable = this.#findDurable(ref);
+    if (durable !== undefined) return durable;
     if (holder.parent === null || this.#rootId !== undefined || !this.#mayBeRoot(id)) return undefined;
     this.#rootId = id;
     return live.root;
@@ -265,10 +391,10 @@ class Importer {
     return this.#parts.every(({ actor }) => number < (numberOf(actor.id) ?? Number.POSITIVE_INFINITY));
   }
 
-  #setTimer(root: Part, timer: v.InferOutput<typeof TIMER>, path: Path): void {
+  #setTimer(timer: v.InferOutput<typeof TIMER>, path: Path): void {
     const live = this.#live;
-    const sender = timer.child.reduce<Part | undefined>((part, id) => part?.children.get(id), root);
-    if (!sender?.isRunning)
+    const sender = this.#findPart(timer.child);
+    if (sender === undefined || !(sender.isRunning || timer.isShadowed))
       throw new Misfit([...path, 'child'], `no actor runs at ${JSON.stringify(timer.child)}`);
     const { actor } = sender;
     const given = this.#reviveRefs(sender, { event: timer.event, to: timer.to }, path);
@@ -278,14 +404,17 @@ class Importer {
     const isAfter = event.type.startsWith('xstate.');
     const machine = xstate.machineOf(target.logic);
     if (isAfter) {
-      if (target !== actor || !sender.unlisted.delete(event.type))
+      if (target !== actor || !sender.unsetAfters.delete(event.type))
         throw new Misfit(
           [...path, 'event'],
-          `it is "${event.type}"; the active timers without a deadline are ${JSON.stringify([...sender.unlisted])}`,
+          `it is "${event.type}"; the active timers without a deadline are ${JSON.stringify([...sender.unsetAfters])}`,
         );
-    } else if (machine !== null && !knowsEvent(machine, event.type))
+    } else if (typeof timer.event === 'string' && machine !== null && !knowsEvent(machine, event.type))
       throw new Misfit([...path, 'event'], `the machine ${machine.id} does not know ${event.type}`);
-    if (timer.due !== null) live.scheduleAt(actor, target, event, timer.due, isAfter ? event.type : timer.id);
+    const { due: dueMs, isShadowed } = timer;
+    const id = isAfter ? event.type : timer.id;
+    if (dueMs !== null)
+      live.scheduleAt(actor, target, event, { dueMs, id, ...(isShadowed && { isShadowed }) });
   }
 }
 

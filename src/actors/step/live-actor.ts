@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { replaceObjects } from '../../util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
+import { Capture } from '../model/capture.ts';
 import type { ChildIndex } from '../model/details.ts';
 import {
   type ChildRecord,
@@ -8,6 +9,7 @@ import {
   type Details,
   eventTypeOf,
   type Invocation,
+  type MachineRecord,
   splitName,
   type TimerRecord,
 } from '../model/record.ts';
@@ -52,13 +54,14 @@ export type StepContext = {
   /**
    * Receives an event that user code sends after the step has ended, from an invocation or an asynchronous action.
    * @param from the key of the sending invocation, or null if the sender is not an invocation
+   * @param promise set if the sender is an attempt of a promise
    */
   sendLater(
     name: string,
     from: string | null,
     to: Address,
     event: AnyEventObject,
-    traceparent?: string,
+    promise?: { readonly traceparent: string | undefined },
   ): void;
 };
 
@@ -75,6 +78,8 @@ export type LiveChild = {
   /** The record from which the child was loaded. A new child has none. */
   readonly record: ChildRecord | undefined;
   invocation?: Invocation | undefined;
+  /** Set for a finished child whose logic this code lacks or cannot apply. It is stored again as it was. */
+  readonly unread?: MachineRecord;
 };
 
 /** The row behind an in-memory actor, from which its children are loaded on first use. */
@@ -104,6 +109,9 @@ const MANY_CHILDREN = 20;
 const MAX_MICROSTEPS = 100_000;
 const SWEEP_EVERY = 1000;
 const ADDRESS = Symbol('address');
+const UNREAD = {
+  getPersistedSnapshot: ({ value, children, ...data }: xstate.Snapshot) => data,
+} as unknown as AnyActorLogic;
 
 /**
  * An in-memory XState actor and its children, created to run a single step. Instead of setting timers, starting
@@ -123,10 +131,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
   timers: TimerRecord[] = [];
   /** The number of children spawned without an explicit id. Used to generate their ids. */
   spawned = 0;
-  readonly emitted: AnyEventObject[] = [];
+  readonly emitted: Capture<AnyEventObject>[] = [];
   /** The events that this step has sent to other top-level actors. */
-  readonly outgoing: (readonly [to: Address, event: AnyEventObject])[] = [];
-  readonly forCallbacks: (readonly [key: string, event: AnyEventObject])[] = [];
+  readonly outgoing: (readonly [to: Address, event: Capture<AnyEventObject>])[] = [];
+  readonly forCallbacks: (readonly [key: string, event: Capture<AnyEventObject>])[] = [];
   /**
    * The notifications that the actor and its children produced for subscribers and listeners during this step, in
    * order.
@@ -250,7 +258,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
     this.#shadowTimers(timer);
     const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
-    if (this.lacksEventOf(timer)) this.outgoing.push([to, this.eventOf(timer)]);
+    if (this.lacksEventOf(timer)) this.outgoing.push([to, this.#capture(this.eventOf(timer))]);
     else this.deliver(to, this.eventOf(timer));
     return true;
   }
@@ -312,6 +320,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
     return actor === this.root ? undefined : actor?.sessionId;
   }
 
+  /** Returns the version that the current code has for the root or a child machine. */
+  versionOf(actor: Actor, machine: AnyStateMachine): string {
+    return (actor === this.root ? this.type : this.types.findVersions(machine)).version;
+  }
+
   /** Returns the machine of the child's nearest ancestor that is a state machine. */
   machineAbove(child: Actor): AnyStateMachine {
     const parent = xstate.parentOf(child) as Actor;
@@ -330,8 +343,17 @@ export class LiveActor implements xstate.SystemHost, Refs {
         ? undefined
         : { ...(record?.invocation ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
     this.children.set(child.sessionId, { actor: child, logic, record, invocation });
-    const forward = (event: AnyEventObject) => void this.forCallbacks.push([child.sessionId, event]);
+    const forward = (event: AnyEventObject) =>
+      void this.forCallbacks.push([child.sessionId, this.#capture(event)]);
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
+  }
+
+  /** Registers a finished child without its logic. It will never run again, and only preserves its snapshot. */
+  adoptUnread(child: Actor, snapshot: xstate.Snapshot, { version, history, order }: MachineRecord): void {
+    const record = this.stored?.index.get(child.sessionId);
+    const unread = { version, history, order };
+    this.children.set(child.sessionId, { actor: child, logic: UNREAD, record, unread });
+    xstate.setLogic(child, UNREAD, { ...snapshot, children: {} });
   }
 
   onActor(child: Actor): void {
@@ -388,9 +410,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (this.phase === 'stepping') return this.#route(to, event);
     const from =
       source !== undefined && this.children.get(source.sessionId)?.invocation ? source.sessionId : null;
-    // Copy the event, because it is processed later. XState normally delivers events synchronously, so the sender may
-    // modify the object as soon as `send` returns.
-    this.#context.sendLater(this.name, from, to, event?.constructor === Object ? { ...event } : event);
+    this.#context.sendLater(this.name, from, to, event);
   }
 
   schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void {
@@ -419,10 +439,15 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   /** Sets a timer for a fixed time in Unix milliseconds, which may have passed. */
-  scheduleAt(source: Actor, target: Actor, event: AnyEventObject, dueMs: number, id?: string): void {
-    this.schedule(source, target, event, 0, id);
+  scheduleAt(
+    source: Actor,
+    target: Actor,
+    event: AnyEventObject,
+    fixed: Pick<TimerRecord, 'dueMs' | 'id' | 'isShadowed'>,
+  ): void {
+    this.schedule(source, target, event, 0, fixed.isShadowed ? undefined : fixed.id);
     const timer = this.#newTimers.pop() as TimerRecord;
-    this.timers = [...this.timers.filter((one) => one !== timer), { ...timer, dueMs }];
+    this.timers = [...this.timers.filter((one) => one !== timer), { ...timer, ...fixed }];
     this.timers.sort((a, b) => a.dueMs - b.dueMs);
   }
 
@@ -515,9 +540,13 @@ export class LiveActor implements xstate.SystemHost, Refs {
       complete: () => note('complete'),
     });
     actor.on('*', (event) => {
-      if (actor === this.root) this.emitted.push(event);
+      if (actor === this.root) this.emitted.push(this.#capture(event));
       note('emit', event);
     });
+  }
+
+  #capture(event: AnyEventObject): Capture<AnyEventObject> {
+    return new Capture(event, this.types.codec);
   }
 
   #addRef(child: Actor): Actor {
@@ -560,7 +589,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   #route(to: Address, event: AnyEventObject): void {
-    if (to[0] !== this.name) return void this.outgoing.push([to, event]);
+    if (to[0] !== this.name) return void this.outgoing.push([to, this.#capture(event)]);
     const actor = this.findActor(to[1]);
     if (actor !== undefined) xstate.post(actor, event);
   }

@@ -205,9 +205,9 @@ class Loader implements StoredChildren {
 
   /** Starts a loaded actor. It gets its children afterwards, because XState would start, and so load, all of them. */
   #start(actor: Actor): void {
-    if (this.#ended.has(actor)) return;
-    actor.start();
-    if (!this.#isLazy || this.index.all.length === 0 || xstate.machineOf(actor.logic) === null) return;
+    if (!this.#ended.has(actor)) actor.start();
+    if (!this.#isLazy || this.index.all.length === 0 || xstate.snapshotOf(actor).children === undefined)
+      return;
     const key = this.#live.keyOf(actor);
     const { index } = this;
     const slots = createLazySlots(this.#live, () => index.below(key));
@@ -261,12 +261,14 @@ class Loader implements StoredChildren {
       historyValue,
     };
     xstate.setLogic(actor, logic, snapshot);
+    const nodes = xstate.activeNodes(resolved);
+    const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
+    if (data.status === 'active' && !isMoved && !this.#ended.has(actor))
+      checkCompletion(actor, resolved, entered);
     if (data.status === 'active' && status !== 'active') this.#noteDropped(actor, declared, new Map());
     if (status !== 'active') this.#end(actor);
     if (this.#ended.has(actor)) return;
 
-    const nodes = xstate.activeNodes(resolved);
-    const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
     for (const node of nodes) {
       if (entered.includes(node)) this.toStart.push([actor, node]);
       else if (current.start.length > 0) this.toStart.push([actor, node, current.start]);
@@ -288,7 +290,8 @@ class Loader implements StoredChildren {
 
   #loadChild(actor: Actor, record: ChildRecord): void {
     const live = this.#live;
-    const { $lost, $events, ...data } = live.types.codec.decode(record.data, live) as ChildData;
+    const decode = () => live.types.codec.decode(record.data, live) as ChildData;
+    const { $lost, $events, ...data } = decode();
     if ($events !== undefined) live.addDelayedEvents(actor, $events);
     if (this.#isForStep) live.observe(actor);
     const parent = xstate.parentOf(actor) as Actor;
@@ -298,7 +301,8 @@ class Loader implements StoredChildren {
     if (record.hasEnded || isDropped || this.#isCutOff(parent)) this.#end(actor);
     const hasEnded = this.#ended.has(actor);
     const src = String(invoke?.src ?? spawn ?? record.src);
-    const logic = live.types.findLogic(live.machineAbove(actor), src);
+    const above = live.machineAbove(actor);
+    const logic = live.children.get(parent.sessionId)?.unread ? undefined : live.types.findLogic(above, src);
     actor.src = src;
     if (invoke) xstate.identify(actor, invoke.id, record.key);
     if (!hasEnded)
@@ -319,11 +323,12 @@ class Loader implements StoredChildren {
         this.#loadMachine(actor, logic, { ...record, declared }, data as Snapshot);
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
-      if (!hasEnded) throw new Error(`its child "${record.id}" is incompatible: ${(error as Error).message}`);
-      // The child has terminated and will never run again. Give it a stub logic that only preserves its snapshot.
-      const remains = { getPersistedSnapshot: (snapshot: unknown) => snapshot } as AnyActorLogic;
-      live.children.set(record.key, { actor, logic: remains, record });
-      xstate.setLogic(actor, remains, { ...data, value: record.value } as never);
+      // The parent can read a finished child, and would take the data of another version for its own.
+      if (!hasEnded || (record.hasEnded && !isDropped && this.#hasOtherVersion(record, logic)))
+        throw new Error(`its child "${record.id}" is incompatible: ${(error as Error).message}`);
+      // A failed migration may have changed `data`.
+      const { $events: _, ...stored } = decode();
+      live.adoptUnread(actor, { ...stored, value: record.value }, record);
     }
     const snapshot = xstate.snapshotOf(actor);
     if ($lost !== undefined) snapshot.$lost = $lost;
@@ -332,6 +337,13 @@ class Loader implements StoredChildren {
       Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
     }
     this.#start(actor);
+  }
+
+  #hasOtherVersion({ value, version = '' }: ChildRecord, logic: AnyActorLogic | undefined): boolean {
+    const machine = xstate.machineOf(logic);
+    return (
+      machine !== null && value !== undefined && this.#live.types.findVersions(machine).version !== version
+    );
   }
 
   #findSystemId(actor: Actor, record: ChildRecord, logic: AnyActorLogic | undefined): string | undefined {
@@ -462,6 +474,33 @@ export function checkValue(node: AnyStateNode, value: unknown): unknown {
       return [name, inner === undefined ? {} : checkValue(node.states[name] as AnyStateNode, inner)];
     }),
   );
+}
+
+/**
+ * Refuses a final state that a deploy has made active, if something depends on it. Only a transition raises a done event
+ * and computes an output.
+ */
+function checkCompletion(actor: Actor, resolved: Snapshot, entered: readonly AnyStateNode[]): void {
+  const refuse = (what: string) => {
+    const advice = 'migrate it to a state that leads there with after: { 0: … }';
+    throw new Error(
+      `this code puts it in the final state ${JSON.stringify(resolved.value)} without ${what}: ${advice}`,
+    );
+  };
+  if (resolved.status === 'done') {
+    if (xstate.parentOf(actor) !== undefined) refuse('telling its parent');
+    if (xstate.machineOf(actor.logic)?.root.output !== undefined) refuse('its output');
+    return;
+  }
+  const isComplete = (node: AnyStateNode): boolean => {
+    const inner = xstate.activeNodes(resolved).filter(({ parent }) => parent === node);
+    if (node.type === 'parallel') return inner.every(isComplete);
+    return node.type === 'final' || inner[0]?.type === 'final';
+  };
+  for (const final of entered.filter(({ type }) => type === 'final')) {
+    for (let node = final.parent; node !== undefined && isComplete(node); node = node.parent)
+      if (node.config.onDone !== undefined) refuse(`the onDone of ${node.id}`);
+  }
 }
 
 function resolve(machine: AnyStateMachine, value: unknown): Snapshot {

@@ -43,8 +43,13 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
 
-/** A finished child that its parent no longer lists. It is stored only while something refers to it. */
-type Unlisted = { readonly position: number; readonly stored: ChildRecord | undefined };
+/** A finished child that no chain of `snapshot.children` reaches. It is stored only while something refers to it. */
+type Unlisted = {
+  readonly position: number;
+  readonly stored: ChildRecord | undefined;
+  /** The keys of the finished children that it lists itself. */
+  readonly listed: string[];
+};
 
 class Saver {
   readonly #live: LiveActor;
@@ -112,18 +117,30 @@ class Saver {
     if (children.size === 0 && !stored?.index.all.length) return [];
     const records: (ChildRecord | undefined)[] = [];
     const unlisted = new Map<string, Unlisted>();
-    const add = (key: string, isListed: boolean, unchanged?: ChildRecord) => {
-      if (!isListed) unlisted.set(key, { position: records.length, stored: unchanged });
-      records.push(isListed ? (unchanged ?? this.#saveChild(key)) : undefined);
+    const add = (
+      place: Pick<ChildRecord, 'key' | 'parent' | 'slot' | 'hasEnded'>,
+      unchanged?: ChildRecord,
+    ) => {
+      const { key, parent, slot, hasEnded } = place;
+      const above = parent === undefined ? undefined : unlisted.get(parent);
+      if (!hasEnded || (slot !== undefined && above === undefined)) {
+        records.push(unchanged ?? this.#saveChild(key));
+        return;
+      }
+      if (slot !== undefined) above?.listed.push(key);
+      unlisted.set(key, { position: records.length, stored: unchanged, listed: [] });
+      records.push(undefined);
     };
-    const addChanged = (key: string) => add(key, this.#runs(key) || this.#findSlot(key) !== undefined);
+    const addChanged = (key: string) => {
+      const parent = this.#live.keyOf(xstate.parentOf(this.#live.findActor(key) as Actor));
+      add({ key, parent, slot: this.#findSlot(key), hasEnded: !this.#runs(key) });
+    };
     const rootSlots = this.#listSlots(undefined);
     for (const record of stored?.index.all ?? []) {
-      const { key, parent, slot, hasEnded } = record;
+      const { key, parent, slot } = record;
       const slots = parent === undefined ? rootSlots : this.#listSlots(parent);
       const keepsSlot = slot === undefined || slots === 'unchanged' || slots[slot]?.sessionId === key;
-      if (this.#isActive && keepsSlot && !children.has(key))
-        add(key, !hasEnded || slot !== undefined, record);
+      if (this.#isActive && keepsSlot && !children.has(key)) add(record, record);
       else addChanged(key);
     }
     for (const [key, { record }] of children) if (record === undefined) addChanged(key);
@@ -146,6 +163,7 @@ class Saver {
       const record = child.stored ?? this.#saveChild(key);
       records[child.position] = record;
       kept.push(record);
+      child.listed.forEach(keep);
     };
     referenced.forEach(keep);
     for (const { from } of this.#timers) keep(from);
@@ -161,7 +179,6 @@ class Saver {
     const { root, children, stored } = this.#live;
     const actor = parent === undefined ? root : children.get(parent)?.actor;
     if (actor === undefined) return 'unchanged';
-    if (!xstate.isRunning(actor)) return {};
     const slots = xstate.childrenOf(actor);
     return stored?.isUnchanged(slots) ? 'unchanged' : slots;
   }
@@ -178,7 +195,7 @@ class Saver {
   #saveChild(key: string): ChildRecord {
     const live = this.#live;
     const child = live.loadChild(key) as LiveChild;
-    const { actor, logic, invocation } = child;
+    const { actor, logic, invocation, unread } = child;
     const runs = this.#runs(key);
     const parent = xstate.parentOf(actor) as Actor;
     const snapshot = xstate.snapshotOf(actor);
@@ -208,6 +225,7 @@ class Saver {
       version: (machine && live.types.findVersions(machine).version) || undefined,
       history: xstate.saveHistory(snapshot),
       order: xstate.saveOrder(snapshot),
+      ...unread,
       declared: machine && runs ? this.#addDeclarations(actor) : undefined,
       invocation: runs ? invocation : undefined,
       refs: referenced.length === 0 ? undefined : [...new Set(referenced)],

@@ -140,7 +140,10 @@ export function addActorRoutes(routes: RouteContext): void {
 function parseRichBody(request: FastifyRequest): unknown {
   const body = parseJsonBody(request);
   if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
+  // An export has its rich values a second time, and the executor restores those that are skipped here.
+  const isExport = request.method === 'PUT' && Object(body).snapshot?.actorum?.values !== undefined;
   return revive(body, (entry) => {
+    if (isExport) return;
     const limits =
       'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
     throw malformed(

@@ -100,7 +100,7 @@ it('continues a snapshot with its children, refs and history, runs no action, an
   await expect(actor.create({ snapshot })).rejects.toMatchObject({ status: 409 });
   expect(await client.actors('ticket', { where: { tasks: 1 } })).toMatchObject([{ id: 'a' }]);
   const expected = asJson(snapshot);
-  expected.children[expected.context.tasks[0].id].snapshot.context.parent.id = 'ticket/a';
+  expected.children[expected.context.tasks[0].id].snapshot.context.parent = { path: [] };
   expect(asJson(await actor.export()).snapshot).toMatchObject(expected);
 
   await restart();
@@ -177,6 +177,9 @@ it('refuses a snapshot that does not fit, with its path', async () => {
     ['snapshot/value', 'billing', 'snapshot/children/bill'],
     ['snapshot/context', undefined],
     ['snapshot/context/tasks/0', { xstate$$type: 1, id: 'gone' }],
+    ['snapshot/context/tasks/0', { xstate$$type: 1, id: 'tally', path: ['gone'] }],
+    ['snapshot/actorum', { version: '2' }, 'snapshot/actorum/version'],
+    ['snapshot/actorum', { values: { places: [], unset: [], text: '?' } }, 'snapshot/actorum/values'],
     ['snapshot/historyValue/ticket.parked', []],
     ['snapshot/historyValue/ticket.working.last/0', { id: 'ticket.parked' }],
     ['snapshot/children/tally/src', 'bill'],

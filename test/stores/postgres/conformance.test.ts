@@ -11,6 +11,7 @@ const FILES = [
   'server/routes/idempotency-keys',
   'server/routes/dead-letters',
   'server/deploys',
+  'server/workflows',
   'cli/actors',
   'server/http/authorization',
   'server/http/disclosure',

@@ -132,7 +132,7 @@ it('random machines with children pass under every fault', () => {
     const prng = new Prng(seed);
     const tape = new Tape(Uint8Array.from({ length: 8000 }, () => prng.below(256)));
     const options = {
-      actors: { m0: randomSystem(xstate, tape, new World(), [], 1) },
+      actors: { m0: randomSystem(xstate, tape, new World(), [], undefined, 1) },
       events: { m0: EVENTS.map((type) => ({ type })) },
     };
     const scenario = new Scenario(options, { failures: [], alwaysThrows: false });

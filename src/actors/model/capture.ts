@@ -1,0 +1,172 @@
+import { isError, isRejection, markRejection } from './error-fields.ts';
+import type { Codec, Refs } from './values.ts';
+
+/** What one object held at the time of a capture. */
+type Contents = {
+  /** The values inside it, which are captured in turn. */
+  readonly parts: readonly unknown[];
+  hasChanged(): boolean;
+  /** Returns a new object like the captured one, without its parts. */
+  create(): object;
+  fill?(copy: never, parts: readonly unknown[]): void;
+};
+
+/**
+ * A value as it was at one moment. XState handles an event within `send`, so the sender may then reuse its objects. A
+ * durable actor handles the event later, and perhaps twice. `structuredClone` would refuse refs and functions, and would
+ * lose classes and the identity of constants.
+ */
+export class Capture<T> {
+  /** False if the value has an instance of an unregistered class, whose changes cannot be undone. */
+  readonly isComplete: boolean = true;
+  readonly #value: T;
+  readonly #contents = new Map<unknown, Contents>();
+
+  constructor(value: T, codec: Codec) {
+    this.#value = value;
+    const objects = new Set<object>(isData(value) ? [value] : []);
+    for (const object of objects) {
+      try {
+        const contents = readContents(object, codec);
+        this.#contents.set(object, contents);
+        for (const part of contents.parts) if (isData(part)) objects.add(part);
+      } catch {
+        this.isComplete = false;
+      }
+    }
+  }
+
+  /** Returns the value as it was. Only the objects that have changed since, and those that hold them, are copies. */
+  restore(): T {
+    const copies = new Map<unknown, object>();
+    for (const [object, { hasChanged, create }] of this.#contents)
+      if (hasChanged()) copies.set(object, create());
+    if (copies.size === 0) return this.#value;
+
+    const holders = this.#listHolders();
+    for (const object of copies.keys()) {
+      for (const [holder, { create }] of holders.get(object) ?? [])
+        if (!copies.has(holder)) copies.set(holder, create());
+    }
+    for (const [object, copy] of copies) {
+      const { parts, fill } = this.#contents.get(object) as Contents;
+      const restored = parts.map((part) => copies.get(part) ?? part);
+      fill?.(copy as never, restored);
+    }
+    return copies.get(this.#value) as T;
+  }
+
+  #listHolders(): ReadonlyMap<unknown, readonly [unknown, Contents][]> {
+    const holders = new Map<unknown, [unknown, Contents][]>();
+    for (const object of this.#contents.keys()) holders.set(object, []);
+    for (const entry of this.#contents) for (const part of entry[1].parts) holders.get(part)?.push(entry);
+    return holders;
+  }
+}
+
+/** Reports whether a value is an object other than an actor ref. */
+function isData(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !('sessionId' in value && 'getSnapshot' in value);
+}
+
+/** @throws Unstorable for an instance of an unregistered class */
+function readContents(object: object, codec: Codec): Contents {
+  const prototype = Object.getPrototypeOf(object);
+  if (prototype === Object.prototype || prototype === null || isError(object)) return readFields(object);
+  if (prototype === Array.prototype) return readArray(object as unknown[]);
+  if (prototype === Map.prototype) return readMap(object as Map<unknown, unknown>);
+  if (prototype === Set.prototype) return readSet(object as Set<unknown>);
+  if (prototype === Date.prototype) return readDate(object as Date);
+  if (object instanceof Uint8Array) return readBytes(object);
+  return readEncoded(object, codec);
+}
+
+/** Reads a plain object or an error. No getter runs. */
+function readFields(object: object): Contents {
+  const describe = (name: PropertyKey) => Object.getOwnPropertyDescriptor(object, name) as PropertyDescriptor;
+  const names = Reflect.ownKeys(object);
+  const fields = names.map(describe);
+  const parts = fields.map(({ value }) => value);
+  return {
+    parts,
+    hasChanged: () =>
+      differ(names, Reflect.ownKeys(object)) ||
+      names.some((name, at) => !Object.is(describe(name).value, parts[at])),
+    create: () => Object.setPrototypeOf(isError(object) ? new Error() : {}, Object.getPrototypeOf(object)),
+    fill(copy: object, values) {
+      if (isRejection(object)) markRejection(copy);
+      for (const [at, field] of fields.entries())
+        Object.defineProperty(
+          copy,
+          names[at] as string,
+          'value' in field ? { ...field, value: values[at] } : field,
+        );
+    },
+  };
+}
+
+function readArray(array: readonly unknown[]): Contents {
+  const parts = array.slice();
+  return { parts, hasChanged: () => differ(parts, array), create: () => parts.slice(), fill: Object.assign };
+}
+
+function readMap(map: ReadonlyMap<unknown, unknown>): Contents {
+  const parts = [...map].flat();
+  return {
+    parts,
+    hasChanged: () => differ(parts, [...map].flat()),
+    create: () => new Map(),
+    fill(copy: Map<unknown, unknown>, values) {
+      for (let at = 0; at < values.length; at += 2) copy.set(values[at], values[at + 1]);
+    },
+  };
+}
+
+function readSet(set: ReadonlySet<unknown>): Contents {
+  const parts = [...set];
+  return {
+    parts,
+    hasChanged: () => differ(parts, [...set]),
+    create: () => new Set(),
+    fill(copy: Set<unknown>, values) {
+      for (const value of values) copy.add(value);
+    },
+  };
+}
+
+function readDate(date: Date): Contents {
+  const time = date.getTime();
+  return { parts: [], hasChanged: () => !Object.is(time, date.getTime()), create: () => new Date(time) };
+}
+
+function readBytes(bytes: Uint8Array): Contents {
+  // The `slice` of a `Buffer` would share its memory.
+  const copy = (source: Uint8Array) => Uint8Array.prototype.slice.call(source);
+  const saved = copy(bytes);
+  return { parts: [], hasChanged: () => differ(saved, bytes), create: () => copy(saved) };
+}
+
+/** Reads any other storable object, such as an instance of a registered class. */
+function readEncoded(object: object, codec: Codec): Contents {
+  const actors: object[] = [];
+  const refs: Refs = {
+    addressOf(value) {
+      if (isData(value)) return undefined;
+      if (!actors.includes(value)) actors.push(value);
+      return [String(actors.indexOf(value))];
+    },
+    refOf: ([position]) => actors[Number(position)],
+  };
+  const text = codec.encode(object, String, refs);
+  return {
+    parts: [],
+    hasChanged: () => !codec.canStore(object, refs) || codec.encode(object, String, refs) !== text,
+    create: () => codec.decode(text, refs) as object,
+  };
+}
+
+function differ(before: ArrayLike<unknown>, now: ArrayLike<unknown>): boolean {
+  if (before.length !== now.length) return true;
+  for (let at = 0; at < now.length; at += 1) if (!Object.is(before[at], now[at])) return true;
+  return false;
+}

@@ -1,0 +1,335 @@
+import { describe, expect, it } from 'vitest';
+import {
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  emit,
+  enqueueActions,
+  fromCallback,
+  fromPromise,
+  sendTo,
+  spawnChild,
+  stopChild,
+} from 'xstate';
+import { RICH_JSON } from '../../src/protocol/rich-json.ts';
+import type { Authorize, NodeOptions } from '../../src/server/index.ts';
+import { Point } from '../actors/random-system.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+import { ownNodes } from './own-nodes.ts';
+
+/** Children, callbacks, retries and exports across restarts and deploys. The conformance suite repeats this file. */
+
+ignoreStalls();
+
+// biome-ignore lint/suspicious/noExplicitAny: the machines of these tests have no types.
+type Any = any;
+
+const PATIENT = { timeout: 60_000, interval: 20 };
+const range = (length: number) => [...Array(length).keys()];
+const machine = (config: Any, actors: Any = {}): AnyStateMachine =>
+  createMachine({ id: 't', ...config }, { actors });
+const collect = assign({ got: ({ context, event }: Any) => [...(context.got ?? []), ...event.rows] });
+
+/** Serves a machine as the type `t`, and creates its actor `a`. */
+async function serve(t: AnyStateMachine, options?: NodeOptions) {
+  const nodes = await ownNodes({ t }, 1, options);
+  const actor = nodes.client.actor('t', 'a');
+  await actor.create();
+  const reaches = (snapshot: object) =>
+    expect.poll(() => actor.getSnapshot(), PATIENT).toMatchObject(snapshot);
+  return { ...nodes, actor, reaches };
+}
+
+describe('stored children', () => {
+  it('a finished child is migrated once, although older code has run in between', async () => {
+    const paid = { id: 'payment', initial: 'paid', states: { paid: { type: 'final' } } };
+    const toCents = ({ value, context }: Any) => ({ value, context: { amount: 100 * context.amount } });
+    const inCents = machine({
+      ...paid,
+      version: '2',
+      context: { amount: 500 },
+      meta: { migrate: { '': toCents } },
+    });
+    const invoice = (actors: object) =>
+      machine(
+        {
+          context: ({ spawn }: Any) => ({ payment: spawn('payment') }),
+          on: {
+            SUM: {
+              actions: assign({ total: ({ context }: Any) => context.payment.getSnapshot().context.amount }),
+            },
+          },
+        },
+        actors,
+      );
+    const { actor, restart } = await serve(invoice({ payment: inCents }));
+
+    await restart({ t: invoice({ payment: machine(paid) }) });
+    await expect(actor.send({ type: 'SUM' })).rejects.toThrow('deploy the later code');
+    await restart({ t: invoice({}) });
+    await actor.send({ type: 'SUM' });
+    const exported = await actor.export();
+    await actor.delete();
+    await actor.create(exported);
+    await restart({ t: invoice({ payment: inCents }) });
+    expect((await actor.send({ type: 'SUM' })).context.total).toBe(500);
+  });
+
+  it('a supervisor frees the systemId below a failed child in a later step', async () => {
+    const invoke = { src: machine({ id: 'cache' }), systemId: 'cache' };
+    const worker = machine({ id: 'worker', invoke, on: { JOB: { actions: () => JSON.parse('?') } } });
+    const up = {
+      entry: [stopChild('w'), spawnChild('worker', { id: 'w' })],
+      on: { JOB: { actions: sendTo('w', { type: 'JOB' }) }, 'xstate.error.actor.w': 'down' },
+    };
+    const { actor } = await serve(
+      machine({ initial: 'up', states: { up, down: { on: { START: 'up' } } } }, { worker }),
+    );
+    expect((await actor.send({ type: 'JOB' })).value).toBe('down');
+    expect((await actor.send({ type: 'START' })).value).toBe('up');
+  });
+
+  it('a migration into a final state is refused, and the advised one triggers onDone', async () => {
+    const states = {
+      review: { initial: 'open', states: { open: {}, closed: { type: 'final' } }, onDone: 'passed' },
+      passing: { after: { 0: 'passed' } },
+      passed: { type: 'final' },
+    };
+    const account = (value?: unknown) => {
+      const later = value !== undefined && {
+        version: '2',
+        meta: { migrate: { '': () => ({ value, context: {} }) } },
+      };
+      const check = machine({ id: 'check', initial: 'review', states, ...later });
+      const checking = { invoke: { src: 'check', onDone: 'open' } };
+      return machine({ initial: 'checking', states: { checking, open: {} } }, { check });
+    };
+    const { actor, restart, reaches } = await serve(account());
+    await restart({ t: account('passed') });
+    await reaches({ status: 'error', error: expect.stringContaining('without telling its parent') });
+    await restart({ t: account({ review: 'closed' }) });
+    await reaches({ status: 'error', error: expect.stringContaining('without the onDone of check.review') });
+    await restart({ t: account('passing') });
+    await actor.migrate();
+    await reaches({ value: 'open' });
+  });
+});
+
+describe('events', () => {
+  it('an event arrives as it was sent, although its sender reuses a buffer', async () => {
+    const src = fromCallback(({ sendBack, receive }) =>
+      receive(({ rows }: Any) => {
+        sendBack({ type: 'ROWS', rows, ack() {} });
+        rows.length = 0;
+      }),
+    );
+    const buffer = [1, 2];
+    const event = { type: 'ROWS', rows: buffer };
+    const flush = [
+      sendTo('echo', event),
+      emit(event),
+      sendTo(({ system }) => system.get('t/b'), event),
+      sendTo(({ self }) => self, { type: 'CLEAR' }),
+    ];
+    const on = {
+      FLUSH: { actions: flush },
+      CLEAR: { actions: () => buffer.splice(0) },
+      ROWS: { actions: collect },
+    };
+    const { actor, client, reaches } = await serve(machine({ invoke: { id: 'echo', src }, on }));
+    expect((await actor.send({ type: 'FLUSH' })).emitted).toMatchObject([{ rows: [1, 2] }]);
+    await reaches({ context: { got: [1, 2] } });
+    await expect
+      .poll(() => client.actor('t', 'b').getSnapshot(), PATIENT)
+      .toMatchObject({ context: { got: [1, 2] } });
+  });
+
+  it.each(['a timeout', 'a pause'])('an attempt sends nothing after %s', async (reason) => {
+    const parents: Any[] = [];
+    const decide = fromPromise(({ input }) => {
+      // The second attempt lets the first one answer before it answers itself.
+      if (parents.push(input) === 2)
+        for (const [at, parent] of parents.entries()) parent.send({ type: 'ROWS', rows: [at] });
+      return new Promise(() => {});
+    });
+    const sources = reason === 'a timeout' ? { decide: { timeoutMs: 10, retries: 1, backoffMs: 1 } } : {};
+    const invoke = { src: 'decide', input: ({ self }: Any) => self, onError: {} };
+    const { actor, reaches } = await serve(
+      machine({ meta: { sources }, invoke, on: { ROWS: { actions: collect } } }, { decide }),
+    );
+    if (reason === 'a pause') {
+      await actor.pause();
+      await actor.resume();
+    }
+    await reaches({ context: { got: [1] } });
+  });
+
+  it('a callback gets the event of a timer that came due before its restart', async () => {
+    const received: unknown[] = [];
+    const src = fromCallback(({ receive }) => receive(({ type }) => received.push(type)));
+    const held = { after: { 60000: { target: 'expired', actions: sendTo('seats', { type: 'RELEASE' }) } } };
+    const booking = machine({
+      invoke: { id: 'seats', src },
+      initial: 'held',
+      states: { held, expired: { type: 'final' } },
+    });
+    // Code that lacks the state stands for an outage: it runs neither timers nor callbacks.
+    const { client, actor, restart } = await serve(booking);
+    const due = Date.now() + 300;
+    await client.actor('t', 'b').create({
+      snapshot: (await actor.export())?.snapshot ?? {},
+      timers: [{ event: 'xstate.after.60000.t.held', due }],
+    });
+    await restart({ t: machine({}) });
+    await expect.poll(Date.now, PATIENT).toBeGreaterThan(due);
+    await restart();
+    await expect.poll(() => received, PATIENT).toEqual(['RELEASE']);
+  });
+
+  it("a suspended actor keeps its callback's events, and takes them while that callback is open", async () => {
+    const src = fromCallback(({ sendBack, receive }) =>
+      receive(() => {
+        for (const [row, type] of ['ROWS', 'ROWS', 'CLOSE', 'ROWS'].entries())
+          sendBack({ type, rows: [row] });
+      }),
+    );
+    const reader = (actions: unknown) =>
+      machine({
+        invoke: { id: 'feed', src },
+        on: {
+          READ: { actions: sendTo('feed', { type: 'READ' }) },
+          ROWS: { actions },
+          CLOSE: { actions: stopChild('feed') },
+        },
+      });
+    const { actor, restart, reaches } = await serve(reader(({ event }: Any) => event.rows.pop().crash()));
+    await actor.send({ type: 'READ' });
+    await reaches({ status: 'error', deadLetterCount: 4 });
+    await actor.retry();
+    await reaches({ status: 'error', deadLetterCount: 4 });
+    await restart({ t: reader(collect) });
+    await actor.retry();
+    await reaches({ status: 'active', context: { got: [0, 1] }, deadLetterCount: 0 });
+  });
+});
+
+describe('exports', () => {
+  it('an imported copy talks to its own children and parent', async () => {
+    const parcel = machine({
+      id: 'parcel',
+      context: ({ input }: Any) => input,
+      on: { RECALL: { actions: sendTo(({ context }: Any) => context.box.x, { type: 'RECALLED' }) } },
+    });
+    const shipping = {
+      invoke: { id: 'parcel', src: parcel, input: ({ self }: Any) => ({ box: new Point(self) }) },
+      on: { CANCEL: { actions: sendTo('parcel', { type: 'RECALL' }) }, RECALLED: 'cancelled' },
+    };
+    const { actor, client } = await serve(
+      machine({ meta: { classes: { Point } }, initial: 'shipping', states: { shipping, cancelled: {} } }),
+    );
+    const copy = client.actor('t', 'copy');
+    await copy.create(await actor.export());
+    expect((await copy.send({ type: 'CANCEL' })).value).toBe('cancelled');
+    expect((await actor.getSnapshot())?.value).toBe('shipping');
+  });
+
+  it('every value survives an export through the client, rich JSON and plain JSON, unless it is edited', async () => {
+    const context = () => {
+      const ring: Any = { point: new Point(-0), gap: undefined };
+      ring.self = ring;
+      const bytes = [Buffer.from('ab'), Float32Array.of(0.5)];
+      return {
+        gap: undefined,
+        at: new Date(5),
+        list: [undefined, 1n],
+        data: { xstate$$type: 1, id: 't/other' },
+        ring,
+        bytes,
+        map: new Map([[/a/g, ring]]),
+      };
+    };
+    let seen: unknown;
+    const look = (args: Any) => {
+      seen = args.context;
+    };
+    const { actor, client, ask } = await serve(
+      machine({ meta: { classes: { Point } }, context, on: { LOOK: { actions: look } } }),
+    );
+    const exported: Any = await actor.export();
+    await client.actor('t', 'client').create(exported);
+    for (const [id, type] of Object.entries({ rich: RICH_JSON, plain: 'application/json' })) {
+      const { body } = await ask('GET', '/actors/t/a/export', undefined, { accept: type });
+      expect(await ask('PUT', `/actors/t/${id}`, body, { 'content-type': type })).toMatchObject({
+        status: 201,
+      });
+    }
+    const edit = { gap: 1, at: new Date(6) };
+    Object.assign(exported.snapshot.context, edit);
+    await client.actor('t', 'edited').create(exported);
+    for (const id of ['client', 'rich', 'plain', 'edited']) {
+      await client.actor('t', id).send({ type: 'LOOK' });
+      expect(seen, id).toStrictEqual({ ...context(), ...(id === 'edited' && edit) });
+    }
+  });
+});
+
+describe('cost', () => {
+  it('linked objects are stored, or refused with their path', async () => {
+    const plan = ({ event }: Any) => {
+      const tasks = range(event.count).map((at) => ({ stage: Math.floor(at / 3) }));
+      for (const task of tasks)
+        Object.assign(task, { links: tasks.filter(({ stage }) => Math.abs(stage - task.stage) === 1) });
+      return { type: 'PLANNED', tasks };
+    };
+    const { actor } = await serve(
+      machine({ on: { KEEP: { actions: assign(plan) }, EMIT: { actions: emit(plan) } } }),
+    );
+    expect((await actor.send({ type: 'KEEP', count: 6 })).context.tasks).toHaveLength(6);
+    await expect(actor.send({ type: 'KEEP', count: 15 })).rejects.toThrow(
+      /context\.tasks\S+ has shared or circular/,
+    );
+    await expect(actor.send({ type: 'EMIT', count: 15 })).rejects.toThrow(/tasks\S+ has shared or circular/);
+  });
+
+  it('recovery after an unrelated deploy does not load all children for each group of promises', async () => {
+    const counts = { starts: 0, loads: 0 };
+    const decode = () => new Point(counts.loads++);
+    const work = fromPromise(() => new Promise(() => counts.starts++));
+    const idle = machine({ id: 'idle', context: () => ({ point: new Point(0) }) });
+    const entry = [spawnChild('idle'), ...range(200).map((at) => spawnChild('work', { id: `w${at}` }))];
+    const t = machine(
+      { meta: { classes: { Point: { class: Point, encode: () => 0, decode } } }, entry },
+      { work, idle },
+    );
+    const { actor, restart } = await serve(t);
+    await expect.poll(() => counts.starts, PATIENT).toBe(200);
+    counts.loads = 0;
+    await restart({ t, other: machine({ id: 'other' }) });
+    await expect.poll(() => counts.starts, PATIENT).toBe(400);
+    // Recovery loads the child and checks what it saves. The background migration may load it once more.
+    expect(counts.loads).toBeLessThanOrEqual(3);
+    expect(await actor.history()).toHaveLength(1);
+  });
+
+  it('the history lists each result of a shared save once, and hides it from a limited reader', async () => {
+    const call = fromPromise(async ({ input }) => ({ secret: new Date(input as never) }));
+    const entry = enqueueActions(({ enqueue }) => {
+      for (const input of range(50)) enqueue.spawnChild('call', { id: `c${input}`, input });
+    });
+    const authorize: Authorize = ({ headers }) =>
+      !headers.limited || { context: () => ({}), show: ['details'] };
+    const { actor, ask, reaches } = await serve(
+      machine({ context: { padding: 'x'.repeat(50_000) }, entry }, { call }),
+      { authorize },
+    );
+    await reaches({ invocations: [] });
+    const steps = (await actor.history()).slice(1);
+    const events = steps.flatMap(({ earlierEvents, event }) => [...earlierEvents, event]);
+    expect(events.map(({ output }: Any) => output.secret.getTime())).toEqual(range(50));
+    const limited = JSON.stringify(
+      (await ask('GET', '/actors/t/a/history', undefined, { limited: 'yes' })).body,
+    );
+    expect(limited).toContain('"earlierEvents":[{"type":"xstate.done.actor.c');
+    expect(limited).not.toContain('secret');
+  });
+});
