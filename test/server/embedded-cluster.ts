@@ -7,6 +7,7 @@ import type { RaftSettings } from '../../machines/raft/settings.ts';
 import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { readServeOptions } from '../../src/cli/serve.ts';
 import { createLogger } from '../../src/host/log.ts';
+import type { Hook } from '../../src/server/http/authorization.ts';
 import type { Serving } from '../../src/server/running-node.ts';
 import { serve } from '../../src/server/serving.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
@@ -26,6 +27,8 @@ export class EmbeddedCluster {
   readonly dataDirs = new Map<string, string>();
   /** Settings for which the command has no option. */
   settings: Partial<RaftSettings> = {};
+  /** The `authorize` hook of the nodes that start from now on. */
+  hook: Hook | null = null;
   readonly #nodes = new Map<string, Serving>();
   readonly #httpPorts = new Map<string, number>();
   readonly #logs = new Map<string, string>();
@@ -83,11 +86,12 @@ export class EmbeddedCluster {
     const own = ['--id', id, '--http', new URL(this.url(id)).host, '--data-dir', dataDir];
     const checked = readServeOptions([...own, ...arrival, ...options], {});
     const log = createLogger('info', (line) => this.#logs.set(id, this.log(id) + line));
+    const types = new ActorTypes(this.#machines.map((machine) => ({ name: machine.id, machine })));
     const serving =
       checked &&
       (await serve(
         { ...checked, settings: { ...checked.settings, ...this.settings } },
-        codeOf(new ActorTypes(this.#machines.map((machine) => ({ name: machine.id, machine })))),
+        { ...codeOf(types), hook: this.hook },
         log,
       ));
     if (serving === null) throw new Error(`${id} has not started:\n${this.log(id)}`);

@@ -107,6 +107,20 @@ describe('keys', () => {
     },
   );
 
+  guarantee(
+    'large values stay intact in reads, comparisons and the history',
+    async ({ follower, other, prefix, inject }) => {
+      const [a, b] = [`${prefix}a`, `${prefix}b`];
+      const values = [1, 2, 3].map((last) => `${'é'.repeat(2000)}${last}`);
+      const { index } = await follower.transact({ success: [put(a, values[0]), put(b, values[1])] });
+      await follower.transact({ compare: [{ key: a, value: values[0] }], success: [put(a, values[2])] });
+      const replayed = await receive(await other.watch({ prefix }, index - 1), 3);
+      expect(replayed.map(({ value }) => value)).toEqual(values);
+      await inject((cluster) => cluster.compact());
+      expect(await list(other, prefix)).toMatchObject([{ value: values[2] }, { value: values[1] }]);
+    },
+  );
+
   guarantee('all pages of a list show one revision', async ({ follower, prefix }) => {
     const keyAt = (position: number) => `${prefix}${1000 + position}`;
     const keys = Array.from({ length: PAGE_SIZE + 3 }, (_, position) => keyAt(position));

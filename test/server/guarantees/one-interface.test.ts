@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { status } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
 import { type ConnectOptions, connect } from '../../../src/client/index.ts';
@@ -74,6 +75,27 @@ describe('the client', () => {
     });
     await client.update<number>('stock', (count = 0) => (count > 1 ? count - 1 : undefined));
     expect((await rival.get('stock')).value).toBe(4);
+  });
+
+  it('does not repeat an update whose outcome is unknown', async () => {
+    const client = clientOf(['n2'], {
+      async fetch(url, init) {
+        const response = await fetch(url, init);
+        return init?.method === 'PUT' ? Response.json({ applied: 'unknown' }, { status: 409 }) : response;
+      },
+    });
+    await expect(client.update<number>('unsure', (count = 0) => count + 1)).rejects.toMatchObject({
+      applied: 'unknown',
+    });
+    expect((await client.get('unsure')).value).toBe(1);
+  });
+
+  it('refuses a transaction with a value that JSON would change', async () => {
+    const client = clientOf(['n2']);
+    for (const value of [Number.NaN, { nested: new Set([1]) }])
+      await expect(client.transaction({ failure: [{ type: 'put', key: 'lossy', value }] })).rejects.toThrow(
+        'JSON cannot',
+      );
   });
 
   it('adds what a watch has shown to its session, which another client continues on a lagging node', async () => {
@@ -161,6 +183,27 @@ describe('HTTP', () => {
 describe('gRPC', () => {
   const TTL = String(LONG_MS / 1000);
   const etcdOf = (id: string) => new EtcdClient(cluster.etcdUrl(id));
+
+  it('names the leader, and the address of each member', async () => {
+    const etcd = etcdOf('n2');
+    await eventually(async () => {
+      const { members } = await etcd.call('cluster/member/list', {});
+      expect(members).toMatchObject(
+        ['n1', 'n2', 'n3'].map((name) => ({ name, clientURLs: [cluster.etcdUrl(name)] })),
+      );
+      const { header, leader } = await etcd.call('maintenance/status', {});
+      expect(header.member_id).toBe(members[1].ID);
+      const { name } = members.find(({ ID }: Message) => ID === leader);
+      expect((await cluster.nodes.ask('n2', 'GET', '/leader')).body).toEqual({ leader: name });
+    });
+  });
+
+  it('does not report a lease as expired when it cannot reach the leader', async () => {
+    const etcd = etcdOf('n2');
+    const { ID } = await etcd.call('lease/grant', { TTL });
+    cluster.nodes.isolate('n2');
+    expect(await etcd.call('lease/timetolive', { ID })).toMatchObject({ code: status.UNAVAILABLE });
+  });
 
   it('keeps leases apart whose ids begin alike', async () => {
     const etcd = etcdOf('n2');

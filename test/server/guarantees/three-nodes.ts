@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import type { Hook } from '../../../src/server/http/authorization.ts';
 import { freePorts } from '../../support/ports.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { INTERFACES, type Session } from './interfaces.ts';
@@ -31,13 +32,14 @@ export class ThreeNodes {
   #etcdPorts: readonly number[] = [];
   #scenes = 0;
 
-  constructor() {
+  constructor(hook: Hook | null = null) {
     let stop = async () => {};
     beforeAll(async () => {
       this.#etcdPorts = await freePorts(NODES.length);
       this.nodes = await EmbeddedCluster.plan(NODES, [], (end) => {
         stop = end;
       });
+      this.nodes.hook = hook;
       await this.#start();
     });
     beforeEach(async () => {
@@ -99,7 +101,9 @@ export class ThreeNodes {
   };
 
   async #start(): Promise<void> {
-    await Promise.all(NODES.map((id) => this.nodes.run(id, '--etcd', new URL(this.etcdUrl(id)).host)));
+    // The hook does not apply to etcd's protocol.
+    const optionsOf = (id: string) => (this.nodes.hook ? [] : ['--etcd', new URL(this.etcdUrl(id)).host]);
+    await Promise.all(NODES.map((id) => this.nodes.run(id, ...optionsOf(id))));
     await Promise.all(NODES.map((id) => this.nodes.ready(id)));
   }
 }
