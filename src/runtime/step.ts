@@ -1,5 +1,7 @@
 import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
+import { UsageError } from '../util/usage.ts';
 import { accelerate } from './accelerate/accelerate.ts';
+import { CannotAccelerate } from './accelerate/operations.ts';
 import { createScope } from './accelerate/scope.ts';
 import { withContext } from './accelerate/xstate.ts';
 
@@ -42,12 +44,21 @@ function joined<T>(some: readonly T[], more: readonly T[]): readonly T[] {
   return count === 3 ? [at(0), at(1), at(2)] : [at(0), at(1), at(2), at(3)];
 }
 
+/** @throws UsageError if the chart was edited to use a feature that the stepper lacks */
+function accelerateChart<M extends AnyStateMachine>(chart: M): M {
+  try {
+    return accelerate(chart);
+  } catch (error) {
+    throw error instanceof CannotAccelerate ? new UsageError(error.problem, error.alternative) : error;
+  }
+}
+
 /**
  * Creates the stepper of a chart. It steps an accelerated copy of the chart (`src/runtime/accelerate/`), and all snapshots
  * belong to that copy. All steps share one scope object.
  */
 export function createStepper<M extends AnyStateMachine>(chart: M): Stepper<M> {
-  const machine = accelerate(chart);
+  const machine = accelerateChart(chart);
   const declared = new Set<string>(machine.events);
   /** The type of the latest event. It is known to be declared, and the next event often has the same type. */
   let latest: string | null = null;

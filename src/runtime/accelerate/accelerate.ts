@@ -20,7 +20,7 @@ const DEFAULT_LIMIT = 10_000;
  * replays them. Everything else is XState's own code, and the snapshots are the same.
  * Only steps with a scope of `createScope` are replayed. See docs/decisions/0009-accelerate.md.
  *
- * @throws UsageError when the machine uses a feature that cannot be replayed exactly; the message names the
+ * @throws CannotAccelerate when the machine uses a feature that cannot be replayed exactly; the message names the
  * place
  */
 export function accelerate<M extends AnyStateMachine>(

@@ -34,7 +34,7 @@ const STATE_IN = checkOf(stateIn('any'));
  * A copy of a guard in which every predicate of the user is replaced by a call of `questions`. XState still handles
  * names, params, `and`, `or`, `not` and `stateIn`.
  *
- * @throws UsageError when a name has no implementation, or the kind of guard is unknown
+ * @throws CannotAccelerate when a name has no implementation, or the kind of guard is unknown
  */
 export function questioning(guard: unknown, guards: Guards, questions: Questions, place: Place): unknown {
   if (guard === undefined) return undefined;

@@ -1,6 +1,19 @@
 import { assign, emit, enqueueActions, log, raise, sendTo } from 'xstate';
-import { UsageError } from '../../util/usage.ts';
 import type { BuiltIn, UserFunction } from './xstate.ts';
+
+/** The error for a feature that cannot be replayed exactly. */
+export class CannotAccelerate extends Error {
+  override readonly name = 'CannotAccelerate';
+  /** The feature, and the state that uses it. */
+  readonly problem: string;
+  readonly alternative: string;
+
+  constructor(problem: string, alternative: string) {
+    super(`${problem}; ${alternative}`);
+    this.problem = problem;
+    this.alternative = alternative;
+  }
+}
 
 /** What a protocol chart does in place of the features that the stepper lacks. */
 export const INSTEAD = {
@@ -24,9 +37,9 @@ export class Place {
     return new Place(this.#machine, `${this.#where}, ${part}`);
   }
 
-  /** @throws UsageError that names this place, the feature that cannot be replayed exactly, and its alternative */
+  /** @throws CannotAccelerate that names this place, the feature that cannot be replayed exactly, and its alternative */
   refuse(why: string, alternative: string): never {
-    throw new UsageError(
+    throw new CannotAccelerate(
       `the stepper cannot run the chart "${this.#machine}": ${this.#where}: ${why}`,
       alternative,
     );
@@ -99,7 +112,7 @@ type Actions = { readonly [name: string]: unknown };
  * Converts an action into an operation.
  *
  * @param isRequired whether a name without an implementation is an error; otherwise it does nothing, as in XState
- * @throws UsageError when the action cannot be replayed exactly
+ * @throws CannotAccelerate when the action cannot be replayed exactly
  */
 export function compileAction(
   reference: ActionReference,

@@ -118,7 +118,7 @@ export class RecordingCopy {
 
   /**
    * @param machine a copy that no other code uses, because it is changed
-   * @throws UsageError when it has a feature that cannot be replayed exactly
+   * @throws CannotAccelerate when it has a feature that cannot be replayed exactly
    */
   constructor(machine: Machine) {
     this.#machine = machine;

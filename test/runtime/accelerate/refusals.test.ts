@@ -13,8 +13,9 @@ import {
   stopChild,
 } from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
+import { CannotAccelerate } from '../../../src/runtime/accelerate/operations.ts';
 import { createScope } from '../../../src/runtime/accelerate/scope.ts';
-import { UsageError } from '../../../src/util/usage.ts';
+import { createStepper } from '../../../src/runtime/step.ts';
 
 const child = fromPromise(async () => 1);
 
@@ -82,7 +83,7 @@ const REFUSED: readonly (readonly [what: string, machine: () => AnyStateMachine,
 describe('accelerate throws an error for a machine that it cannot replay exactly, and names the place', () => {
   for (const [what, machine, text] of REFUSED) {
     it(what, () => {
-      expect(() => accelerate(machine())).toThrow(UsageError);
+      expect(() => accelerate(machine())).toThrow(CannotAccelerate);
       expect(() => accelerate(machine())).toThrow(`the stepper cannot run the chart "m": ${text}`);
     });
   }
@@ -92,7 +93,7 @@ it.each([
   [{ after: { 10: 'b' } }, 'timer.set'],
   [{ invoke: { src: 'work' } }, 'emit an effect'],
 ])('the error for %j names the alternative', (state, alternative) => {
-  expect(() => accelerate(withState(state))).toThrow(
+  expect(() => createStepper(withState(state))).toThrow(
     expect.objectContaining({ hint: expect.stringContaining(alternative) }),
   );
 });
@@ -124,7 +125,7 @@ describe('a feature that appears only during a step causes an error in that step
       const machine = accelerate(withState({ on: { go: { actions: action } } }));
       const scope = createScope(machine, () => {});
       const step = () => machine.transition(machine.getInitialSnapshot(scope), { type: 'go' }, scope);
-      expect(step).toThrow(UsageError);
+      expect(step).toThrow(CannotAccelerate);
       expect(step).toThrow(text);
     });
   }
