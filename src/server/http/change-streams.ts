@@ -42,7 +42,7 @@ const RECONNECT_MS = 1000;
 /** Adapts an HTTP response to write changes as server-sent events. `cursorOf` converts a log index to an event id. */
 export function asEvents(response: EventSink, cursorOf: (index: number) => string = String): ChangeSink {
   let hasBegun = false;
-  const { write } = response;
+  const write = (text: string) => response.write(text);
   return {
     change: (index, data) => write(`id: ${cursorOf(index)}\ndata: ${data}\n\n`),
     // Browsers do not dispatch an event without data, but they remember its id and resume from there.
