@@ -1,5 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import { CannotAccelerate } from '../../util/usage.ts';
+import { UsageError } from '../../util/usage.ts';
 
 /** A machine that a module exports, and its id; for one without an id, the name of the export. */
 export type Exported = { readonly name: string; readonly machine: AnyStateMachine };
@@ -32,7 +32,7 @@ export function machinesIn(exports: Readonly<Record<string, unknown>>, file: str
 
 /**
  * @param name what the error calls the value
- * @throws CannotAccelerate when a value is or runs a machine of another major version of XState
+ * @throws UsageError when a value is or runs a machine of another major version of XState
  */
 export function checkXStateVersion(value: unknown, name: string): void {
   if (typeof value !== 'object' || value === null) return;
@@ -41,7 +41,7 @@ export function checkXStateVersion(value: unknown, name: string): void {
   if (has('implementations')) return;
   const version = has('root', 'idMap', 'sources') ? 6 : has('__xstatenode', 'withConfig') ? 4 : null;
   if (version === null) return;
-  throw new CannotAccelerate(
+  throw new UsageError(
     `"${name}" is a machine of XState ${version}, and Actorum supports XState 5 (5.31 to 5.33)`,
     'install that with "npm install xstate@5.33"',
   );
