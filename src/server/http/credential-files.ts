@@ -23,6 +23,8 @@ export const NO_CREDENTIALS: NodeCredentials = { tls: null, etcdClientCa: null, 
 
 type Option = 'tls.cert' | 'tls.key' | 'tls.ca' | 'etcdClientCa' | 'tokenFile';
 
+type ReloadTime = 'now' | 'when settled';
+
 type Settings = {
   readonly paths: { readonly [option in Option]: string | undefined };
   /** Whether the node has peers that authenticate with an admin token. */
@@ -52,6 +54,7 @@ export class CredentialFiles implements Live<NodeCredentials> {
   readonly changes = new Subject<void>();
   readonly #groups: Group[] = [];
   readonly #formatOption: Settings['formatOption'];
+  #reloaded = Promise.resolve();
   #expiries: readonly Expiry[];
   /** When each warning about an expiry was last logged. */
   readonly #warnedMs = new Map<string, number>();
@@ -89,7 +92,13 @@ export class CredentialFiles implements Live<NodeCredentials> {
    * Reads the files, and uses those that have changed and are valid. It logs faults, and never rejects.
    * @param time `when settled` waits for a second equal read, because the first half of a file can be valid by itself
    */
-  async reload(log: Logger, time: 'now' | 'when settled'): Promise<void> {
+  reload(log: Logger, time: ReloadTime): Promise<void> {
+    // If a signal's read overlapped with a poll's, the older content could arrive last.
+    this.#reloaded = this.#reloaded.then(() => this.#reloadGroups(log, time));
+    return this.#reloaded;
+  }
+
+  async #reloadGroups(log: Logger, time: ReloadTime): Promise<void> {
     for (const group of this.#groups) {
       const hasChanged = (await Promise.all(group.files.map((file) => file.refresh()))).includes(true);
       group.isPending ||= hasChanged;
