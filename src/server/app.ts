@@ -30,6 +30,7 @@ import { LIMITS, type Limits } from './http/limits.ts';
 import { OpenResponses } from './http/open-responses.ts';
 import { RequestLog } from './http/request-log.ts';
 import { addResource, type Backend, type OpenBackend, type RouteContext } from './http/route-context.ts';
+import { UnreadBudget } from './http/unread-budget.ts';
 import { createChecks } from './request-checks.ts';
 import { addBatchRoute } from './routes/batch-route.ts';
 import { addConsoleRoutes } from './routes/console-routes.ts';
@@ -52,6 +53,7 @@ export type HttpOptions = {
   /** The application's `authorize` hook. */
   readonly hook?: Hook | null;
   readonly auditLog?: AuditLog;
+  readonly unread?: UnreadBudget;
   readonly limits?: Partial<Limits>;
 };
 
@@ -90,7 +92,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
 
   const app = createApp(limits, credentials);
   app.server.maxConnections = limits.connections;
-  const openResponses = new OpenResponses(app.server, limits);
+  const openResponses = new OpenResponses(app.server, limits, options.unread ?? new UnreadBudget(limits));
   const admit = createLoadCheck(limits, openResponses);
   const toHttpError = createErrorConverter(requestLog, auditLog);
   app.addHook('onRequest', (request, reply, done) => {

@@ -10,14 +10,13 @@ import {
 import { status } from '@grpc/grpc-js';
 import { interval, startWith, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
-import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { describeStall } from '../../stores/raft/health.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { TransientMap } from '../../util/transient-map.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import type { Limits } from '../http/limits.ts';
+import type { UnreadBudget } from '../http/unread-budget.ts';
 import { identifyClient, listRangeDeletions } from './audit.ts';
 import { etcdError, RpcError } from './errors.ts';
 import type { Member } from './member.ts';
@@ -32,8 +31,6 @@ const LEADERLESS_SECONDS = 4;
 const ENVELOPE_BYTES = 16 * 1024;
 /** A response up to this size takes less memory than its call, so it does not count as unread. */
 const UNCOUNTED_BYTES = 1024;
-/** Watches wait while this share of `unreadBytes` is in use. The rest is for responses that cannot wait. */
-const WATCH_SHARE = 0.75;
 
 export type Response = MessageInitShape<DescMessage>;
 
@@ -63,13 +60,12 @@ export class Calls {
   readonly #auditLog: AuditLog;
   readonly #isWithinRate: (address: string) => boolean;
   readonly #streams = new Set<ResponseStream<Response>>();
-  /** The bytes that each caller has yet to read. The one that has waited longest comes first. */
-  readonly #unread = new TransientMap<Caller, { readonly bytes: number; readonly sinceMs: number }>();
-  #unreadBytes = 0;
+  readonly #unread: UnreadBudget;
   #open = 0;
   #isClosing = false;
 
-  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog) {
+  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog, unread: UnreadBudget) {
+    this.#unread = unread;
     this.#auditLog = auditLog;
     this.requestBytes = limits.bodyBytes + ENVELOPE_BYTES;
     this.#member = member;
@@ -96,7 +92,7 @@ export class Calls {
       const response = await this.#serveAudited(method, caller, decode());
       const bytes = await this.runInSlices(buildResponse(method.rpc.output, response, convert));
       if (bytes.length > UNCOUNTED_BYTES && !caller.isClosed()) {
-        caller.onClose(() => this.#release(caller));
+        caller.onClose(() => this.#unread.release(caller));
         this.#hold(caller, bytes.length);
       }
       return bytes;
@@ -138,20 +134,20 @@ export class Calls {
     const write: typeof output.write = (bytes, done) => {
       this.#hold(caller, bytes.length);
       output.write(bytes, () => {
-        this.#release(caller, bytes.length);
+        this.#unread.release(caller, bytes.length);
         done();
       });
     };
     const responses = new ResponseStream<Response>(
       { ...output, write },
       (response) => encode(method.rpc.output, response),
-      () => this.#makeRoomForEvents(),
+      () => this.#unread.makeRoomForEvents(),
     );
     this.#streams.add(responses);
     caller.onClose(() => {
       responses.end(null);
       this.#streams.delete(responses);
-      this.#release(caller);
+      this.#unread.release(caller);
     });
     try {
       this.#admit(caller, this.#streams.size);
@@ -208,36 +204,8 @@ export class Calls {
     }
   }
 
-  /** Counts bytes as unread. Makes room for them by closing the connections that have not read for the longest time. */
   #hold(caller: Caller, bytes: number): void {
-    while (this.#unread.size > 0 && this.#unreadBytes + bytes > this.#limits.unreadBytes)
-      this.#disconnect(this.#unread.keys().next().value as Caller);
-    const held = this.#unread.get(caller) ?? { bytes: 0, sinceMs: monotonicMs() };
-    this.#unread.set(caller, { ...held, bytes: held.bytes + bytes });
-    this.#unreadBytes += bytes;
-  }
-
-  /** Disconnects stalled clients until watches have room. Returns false if they must wait for clients that still read. */
-  #makeRoomForEvents(): boolean {
-    const { unreadBytes, stalledMs } = this.#limits;
-    while (this.#unreadBytes > WATCH_SHARE * unreadBytes) {
-      const slowest = this.#unread.keys().next().value as Caller;
-      if (monotonicMs() < (this.#unread.get(slowest)?.sinceMs ?? 0) + stalledMs) return false;
-      this.#disconnect(slowest);
-    }
-    return true;
-  }
-
-  #disconnect(caller: Caller): void {
-    this.#release(caller);
-    caller.socket()?.destroy();
-  }
-
-  #release(caller: Caller, bytes = Number.POSITIVE_INFINITY): void {
-    const held = this.#unread.get(caller)?.bytes ?? 0;
-    this.#unreadBytes -= Math.min(held, bytes);
-    this.#unread.delete(caller);
-    if (held > bytes) this.#unread.set(caller, { bytes: held - bytes, sinceMs: monotonicMs() });
+    this.#unread.hold(caller, bytes, () => caller.socket()?.destroy());
   }
 
   #convert(error: unknown): RpcError {

@@ -3,6 +3,7 @@ import { type DescMethod, fromJsonString, type Message, toBinary } from '@bufbui
 import { status } from '@grpc/grpc-js';
 import type { Limits } from '../http/limits.ts';
 import { OpenResponses } from '../http/open-responses.ts';
+import type { UnreadBudget } from '../http/unread-budget.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { convertToJson } from './json.ts';
@@ -27,7 +28,7 @@ const HTTP_STATUS: { readonly [code: number]: number } = {
 };
 
 /** Creates an HTTP server that listens nowhere, and gets its connections as `connection` events. */
-export function createGateway(calls: Calls, limits: Limits): Server {
+export function createGateway(calls: Calls, limits: Limits, unread: UnreadBudget): Server {
   const options = {
     headersTimeout: limits.headersMs,
     requestTimeout: 0,
@@ -40,7 +41,7 @@ export function createGateway(calls: Calls, limits: Limits): Server {
     );
   });
   // It limits pipelining, and closes the responses that are queued on a lost connection.
-  new OpenResponses(server, limits);
+  new OpenResponses(server, limits, unread);
   // Node.js starts to check the timeouts with this event.
   server.emit('listening');
   return server;

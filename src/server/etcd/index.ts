@@ -16,6 +16,7 @@ import { constant, derive, type Live } from '../../util/live.ts';
 import { AuditLog } from '../http/audit-log.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';
 import { LIMITS, type Limits } from '../http/limits.ts';
+import { UnreadBudget } from '../http/unread-budget.ts';
 import { Calls } from './calls.ts';
 import { createGateway } from './gateway.ts';
 import { createGrpcServer } from './grpc.ts';
@@ -28,6 +29,7 @@ export type EtcdOptions = HostAndPort & {
   readonly credentials?: Live<NodeCredentials>;
   readonly log: Logger;
   readonly auditLog?: AuditLog;
+  readonly unread?: UnreadBudget;
   readonly limits?: Partial<Limits>;
 };
 
@@ -46,9 +48,10 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const { host, port, credentials = constant(NO_CREDENTIALS), log, auditLog = new AuditLog(log) } = options;
   const tls = credentials.current.tls && derive(credentials, selectTls);
   const limits = { ...LIMITS, ...options.limits };
-  const calls = new Calls(new Member(node), limits, log, auditLog);
+  const { unread = new UnreadBudget(limits) } = options;
+  const calls = new Calls(new Member(node), limits, log, auditLog, unread);
   const sockets = new Map<string, Socket>();
-  const gateway = createGateway(calls, limits);
+  const gateway = createGateway(calls, limits, unread);
   const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
   const listener = createListener(tls, limits, (socket, isHttp2) => {
     // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.

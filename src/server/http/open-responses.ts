@@ -3,9 +3,9 @@ import type { Socket } from 'node:net';
 import { ERROR } from '../../../machines/operations.ts';
 import { HttpError } from '../../actors/model/errors.ts';
 import { NamedTimers } from '../../host/clock.ts';
-import { TransientMap } from '../../util/transient-map.ts';
 import type { EventSink } from './change-streams.ts';
 import type { Limits } from './limits.ts';
+import type { UnreadBudget } from './unread-budget.ts';
 
 /**
  * The maximum number of pipelined requests on one connection. Beyond it, the connection is closed, so that one client
@@ -20,19 +20,17 @@ export class OpenResponses {
   /** The number of requests in flight, including the one currently being handled. */
   count = 0;
   readonly #connections = new WeakMap<Socket, ServerResponse[]>();
-  /** Maps each response that is still buffered in this process to its size in bytes, oldest response first. */
-  readonly #unread = new TransientMap<ServerResponse, number>();
+  readonly #unread: UnreadBudget;
   /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
   readonly #streaming = new WeakSet<Socket>();
   /** How many of the open requests are streams or long polls. */
   streams = 0;
   #latest = { text: '', bytes: Buffer.alloc(0) };
   readonly #limits: Limits;
-  #freeBytes: number;
 
-  constructor(server: Server, limits: Limits) {
+  constructor(server: Server, limits: Limits, unread: UnreadBudget) {
     this.#limits = limits;
-    this.#freeBytes = limits.unreadBytes;
+    this.#unread = unread;
     server.prependListener('request', ({ socket }, response) => {
       const open = this.#connections.get(socket) ?? this.#follow(socket);
       open.push(response);
@@ -40,27 +38,21 @@ export class OpenResponses {
       response.once('close', () => {
         open.splice(open.indexOf(response), 1);
         this.count -= 1;
-        this.#release(response);
+        this.#unread.release(response);
       });
       if (open.length > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
     });
   }
 
-  /**
-   * Adds a response's `bytes` to the total size of buffered responses. If the total would exceed its limit, makes room
-   * by closing the connections with the oldest buffered responses.
-   */
+  /** Sets how many bytes of a response are buffered. Beyond the budget, that closes the slowest connections. */
   reserve(response: ServerResponse, bytes: number): void {
-    if (response.req.socket.destroyed) return;
-    this.#release(response);
-    for (const oldest of bytes > this.#freeBytes ? this.#unread.keys() : []) {
-      if (bytes <= this.#freeBytes) break;
-      const { socket } = oldest.req;
-      for (const lost of this.#connections.get(socket) ?? []) this.#release(lost);
+    const { socket } = response.req;
+    if (socket.destroyed) return;
+    this.#unread.release(response);
+    this.#unread.hold(response, bytes, () => {
+      for (const lost of this.#connections.get(socket) ?? []) this.#unread.release(lost);
       socket.destroy();
-    }
-    this.#unread.set(response, bytes);
-    this.#freeBytes -= bytes;
+    });
   }
 
   /** Counts a response as a stream until it closes. @throws HttpError 429 if all stream slots are taken */
@@ -95,7 +87,7 @@ export class OpenResponses {
     response.once('close', () => timers.clearAll());
     response.on('drain', () => {
       timers.clear('stuck');
-      this.#release(response);
+      this.#unread.release(response);
     });
     return {
       get destroyed() {
@@ -128,13 +120,6 @@ export class OpenResponses {
   #bytesOf(text: string): Buffer {
     if (text !== this.#latest.text) this.#latest = { text, bytes: Buffer.from(text) };
     return this.#latest.bytes;
-  }
-
-  #release(response: ServerResponse): void {
-    const bytes = this.#unread.get(response);
-    if (bytes === undefined) return;
-    this.#freeBytes += bytes;
-    this.#unread.delete(response);
   }
 
   #follow(socket: Socket): ServerResponse[] {
