@@ -17,7 +17,7 @@ import { addKeyRoutes } from './routes/key-routes.ts';
 import { addLeaseRoutes } from './routes/lease-routes.ts';
 import { addFormatMetrics, addRaftMetrics } from './routes/metrics.ts';
 import { addOperatorRoutes } from './routes/operator-routes.ts';
-import { awaitReadable, awaitStreamStart, CATCH_UP_MS } from './routes/raft-requests.ts';
+import { awaitReadable, awaitStreamStart, CATCH_UP_MS, readInSlices } from './routes/raft-requests.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import { addTransactionRoute } from './routes/transaction-routes.ts';
 
@@ -100,12 +100,12 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       );
       return { ...page, isTruncated: found.isTruncated, index: revision() };
     },
-    async list(type, filter, { after, limit, withRows }, seen) {
+    async list(type, filter, options, seen) {
+      function* readPage() {
+        return { index: revision(), ...(yield* actors.list(type, filter, options)) };
+      }
       await awaitReadable(node, seen);
-      const all = actors.list(type, filter, after, limit + 1);
-      const page = takePage(all, limit, ({ row }) => (withRows ? row.view.length + row.details.length : 0));
-      const items = withRows ? page.items : page.items.map((item) => ({ ...item, row: null }));
-      return { ...page, items, index: revision() };
+      return readInSlices(node, readPage());
     },
     async counts(type, filter, seen) {
       await awaitReadable(node, seen);

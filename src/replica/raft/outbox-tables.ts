@@ -8,8 +8,9 @@ import type { Json } from '../../../machines/json.ts';
 import type { BackupRecord } from '../../protocol/backup.ts';
 import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { sortable } from './key-registers.ts';
-import type { StateItems } from './state-items.ts';
+import { type StateItems, walk } from './state-items.ts';
 
 /**
  * The key layout for the messages between actors in the replicated state. `order` is the revision of the message's
@@ -71,8 +72,13 @@ export class OutboxTables {
   }
 
   /** Returns the message counts of each receiver that has messages in the outbox. */
-  mailboxes(): readonly MailboxCounts[] {
-    return Array.from(this.#items.scan<MailboxItem>(MAILBOXES), ([, item]) => decodeCounts(item));
+  *mailboxes(): Sliced<readonly MailboxCounts[]> {
+    const mailboxes: MailboxCounts[] = [];
+    for (const [, item] of walk<MailboxItem>(this.#items, MAILBOXES)) {
+      if (item !== undefined) mailboxes.push(decodeCounts(item));
+      yield 1;
+    }
+    return mailboxes;
   }
 
   /** Lazily lists all messages in the outbox, sorted by id, starting after the id `after`. */
