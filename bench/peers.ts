@@ -6,12 +6,12 @@ import { numberOption, oneOf, UsageError } from '../src/util/usage.ts';
 import { POSTGRES_PROGRAM } from '../test/support/postgres.ts';
 import { Bench, PARTS, type Part } from './peers/parts.ts';
 import { PROGRAM, System } from './peers/systems.ts';
-import { type Row, ratiosOf, tableOf } from './peers/tables.ts';
+import { type Row, ratiosOf, storeRatiosOf, tableOf } from './peers/tables.ts';
 import { parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:peers -- [options]
 
-Measures the build in dist/ beside its peers, on Linux, in about ten minutes. All servers have their default settings
+Measures the build in dist/ beside its peers, on Linux, in about 15 minutes. All servers have their default settings
 and sync every write. 64 clients raise counters, and the counters must add up. The last table has the ratios and their
 targets. The exit code is 1 if a request or a part has failed.
 
@@ -19,6 +19,10 @@ targets. The exit code is 1 if a request or a part has failed.
   etcd               etcd over gRPC: writes over 64 sockets, over one, and at a fixed rate; reads; writes that each
                      reach one of 1,000 watchers; and renewals of as many leases as there are keys
   grpc               the same on 3 nodes of "serve --etcd"
+  etcd-store         etcd with ten times as many keys, of 2 kB each: conditional writes, reads, counts, lists, watches,
+                     renewals, and the deletion of all keys
+  store              the same on 3 nodes of "serve --etcd"
+  maintenance        as many keys: a restart, a replaced node and a backup, during updates at the fixed rate
   actors-1           events on 1 node: with the client's numbered idempotency keys, for one actor, and with unique keys
   actors-3           the same on 3 nodes; also through actorum/client, at a fixed rate, and for orders of 2 kB
   row-per-actor      XState, Fastify and a PostgreSQL row per actor, with idempotency keys; also at a fixed rate
@@ -144,7 +148,7 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
       rmSync(home, { recursive: true, force: true });
     }
   }
-  return [...rows, ...ratiosOf(rows)];
+  return [...rows, ...ratiosOf(rows), ...storeRatiosOf(rows)];
 }
 
 function subject({ count, forMs, versions }: Options): string {

@@ -10,9 +10,10 @@ function overGrpc(
   sockets: number,
   method: string,
   callOf: (connection: EtcdConnection) => Call,
+  clients = CLIENTS,
 ): Clients {
   const connections = Array.from({ length: sockets }, () => new EtcdConnection(url, method));
-  const calls = Array.from({ length: CLIENTS }, (_, i) => callOf(connections[i % sockets] as EtcdConnection));
+  const calls = Array.from({ length: clients }, (_, i) => callOf(connections[i % sockets] as EtcdConnection));
   return { calls, close: closerOf(connections) };
 }
 
@@ -54,7 +55,11 @@ export async function watchedWriters(url: string): Promise<Clients> {
 }
 
 /** Grants the leases 1 to `count`. The clients then renew them in turn, each on its own stream. */
-export async function leaseRenewers(url: string, count: number): Promise<Clients> {
+export async function leaseRenewers(
+  url: string,
+  count: number,
+  { sockets = CLIENTS, clients = CLIENTS } = {},
+): Promise<Clients> {
   let granted = 0;
   const granters = overGrpc(url, CLIENTS, 'Lease/LeaseGrant', (connection) => async () => {
     while (granted < count) await connection.call(numberField(1, 3600) + numberField(2, ++granted));
@@ -64,10 +69,11 @@ export async function leaseRenewers(url: string, count: number): Promise<Clients
   const { leases } = await fetchJson<{ leases: unknown[] }>(`${url}/v3/lease/leases`, {});
   if (leases.length !== count) throw new Error(`only ${leases.length} of ${count} leases were granted`);
   let renewed = 0;
-  return overGrpc(url, CLIENTS, 'Lease/LeaseKeepAlive', (connection) => {
+  const renewerOf = (connection: EtcdConnection) => {
     const stream = connection.open();
     return () => stream.ask(numberField(1, 1 + (renewed++ % count)));
-  });
+  };
+  return overGrpc(url, sockets, 'Lease/LeaseKeepAlive', renewerOf, clients);
 }
 
 export async function valuesOfEtcd(url: string): Promise<number[]> {

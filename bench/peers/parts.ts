@@ -1,4 +1,5 @@
 // The parts of npm run bench:peers. Each starts its own servers, and has the machine to itself.
+import { sleep } from '../../src/host/clock.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { median } from '../../src/util/percentiles.ts';
 import { Prng } from '../../src/util/prng.ts';
@@ -7,7 +8,9 @@ import { progress } from '../script.ts';
 import { etcdReaders, etcdWriters, leaseRenewers, valuesOfEtcd, watchedWriters } from './etcd-workloads.ts';
 import { measureOutages } from './failover.ts';
 import { closedLoop, openLoop } from './load.ts';
+import { listMaintenance } from './maintenance.ts';
 import type { HttpRequest } from './sockets.ts';
+import { listWorkloads, measureWorkload, Pods, type Workload } from './store.ts';
 import { type Cluster, fetchJson, type System } from './systems.ts';
 import { type LoadRow, type Row, WHAT, WORKFLOWS } from './tables.ts';
 import {
@@ -144,6 +147,43 @@ async function grpcRows(bench: Bench, name: string, cluster: Cluster): Promise<v
     `renewals of ${formatNumber(count)} leases`,
     leaseRenewers(await url(), count),
     how,
+  );
+}
+
+async function storeRows(
+  bench: Bench,
+  name: string,
+  cluster: Cluster,
+  workloads: Record<string, Workload>,
+): Promise<void> {
+  for (const [what, workload] of Object.entries(workloads)) {
+    progress(`${name}, ${what}`);
+    // The background work of the previous row should not count for this one.
+    await sleep(1500);
+    bench.add({ system: name, what, ...(await measureWorkload(bench.system, cluster, workload)) });
+  }
+}
+
+async function store(bench: Bench, program: 'etcd' | 'actorum'): Promise<void> {
+  const { count, forMs } = bench.settings;
+  const workloads = listWorkloads(new Pods(10 * count), forMs);
+  await storeRows(
+    bench,
+    program === 'etcd' ? WHAT.etcd : WHAT.grpc,
+    await bench.system.etcd(program),
+    workloads,
+  );
+}
+
+async function maintenance(bench: Bench): Promise<void> {
+  const { system, settings } = bench;
+  const pods = new Pods(10 * settings.count);
+  const cluster = await system.etcd('actorum');
+  await storeRows(
+    bench,
+    `${formatNumber(pods.count)} keys, 3 nodes`,
+    cluster,
+    listMaintenance(system, cluster, pods, settings.rate),
   );
 }
 
@@ -335,6 +375,9 @@ export const PARTS = {
   keys: { run: keys },
   etcd: { needs: 'etcd', run: async (bench) => grpcRows(bench, WHAT.etcd, await bench.system.etcd()) },
   grpc: { run: async (bench) => grpcRows(bench, WHAT.grpc, await bench.system.etcd('actorum')) },
+  'etcd-store': { needs: 'etcd', run: (bench) => store(bench, 'etcd') },
+  store: { run: (bench) => store(bench, 'actorum') },
+  maintenance: { run: maintenance },
   'actors-1': { run: oneNode },
   'actors-3': { run: threeNodes },
   'row-per-actor': { needs: 'PostgreSQL', run: rowPerActor },

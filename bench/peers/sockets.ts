@@ -89,20 +89,47 @@ export class Connection {
 const TYPE = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, windowUpdate: 8 };
 const FLAG = { endStream: 1, ack: 1, endHeaders: 4 };
 const FRAME_HEAD = 9;
+const MESSAGE_HEAD = 5;
+const WINDOW = 2 ** 30;
 
 const char = String.fromCharCode;
 const uint24 = (value: number) => char((value >> 16) & 255, (value >> 8) & 255, value & 255);
 const uint32 = (value: number) => char(value >>> 24) + uint24(value);
 const uint24At = (text: string, at: number) =>
   (text.charCodeAt(at) << 16) | (text.charCodeAt(at + 1) << 8) | text.charCodeAt(at + 2);
-/** A string of fewer than 127 bytes has this form in HPACK and in Protocol Buffers. */
+/** A string of fewer than 127 bytes has this form in HPACK. */
 const sized = (text: string) => char(text.length) + text;
 
-/** A field of Protocol Buffers with fewer than 127 bytes. */
-export const bytesField = (field: number, text: string) => char((field << 3) | 2) + sized(text);
+/** Fields of Protocol Buffers. */
+export const bytesField = (field: number, text: string) =>
+  char((field << 3) | 2) + varint(text.length) + text;
 export const numberField = (field: number, value: number) => char(field << 3) + varint(value);
 const varint = (value: number): string =>
   value < 128 ? char(value) : char(128 | (value & 127)) + varint(value >> 7);
+
+/** One level of a message, by field number. */
+export type Fields = { readonly numbers: (number | undefined)[]; readonly bytes: (string[] | undefined)[] };
+
+export function parseFields(message: string): Fields {
+  const fields: Fields = { numbers: [], bytes: [] };
+  let at = 0;
+  const readVarint = (): number => {
+    const byte = message.charCodeAt(at++);
+    return byte >= 128 ? byte - 128 + 128 * readVarint() : byte;
+  };
+  while (at < message.length) {
+    const tag = readVarint();
+    const value = readVarint();
+    if ((tag & 7) === 0) fields.numbers[tag >> 3] = value;
+    else {
+      const values = fields.bytes[tag >> 3] ?? [];
+      values.push(message.slice(at, at + value));
+      fields.bytes[tag >> 3] = values;
+      at += value;
+    }
+  }
+  return fields;
+}
 
 const fieldsOf = (method: string) =>
   [
@@ -124,10 +151,17 @@ const INDEXED_FIELDS = char(
     .reverse(),
 );
 
-/** A gRPC connection for one method of etcd, with any number of calls at a time. The calls of one tick share a write. */
+/**
+ * A gRPC connection for one method of etcd. The calls of one tick share a write. It ignores the server's window, so
+ * all unanswered requests together must stay below 32 kB.
+ */
 export class EtcdConnection {
   readonly #socket: Socket;
-  readonly #calls = new Map<number, Pending<boolean>>();
+  readonly #calls = new Map<number, Pending<string | null>>();
+  readonly #listeners = new Map<number, (message: string) => void>();
+  /** The beginning of a stream's next message, and the length from which it may be complete. */
+  readonly #partial = new Map<number, { readonly text: string; readonly needed: number }>();
+  #consumed = 0;
   #nextStream = 1;
   #received = '';
   #unsent = '';
@@ -143,20 +177,28 @@ export class EtcdConnection {
       },
     );
     this.#socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-    // The windows of each stream and of the connection are enough for 30 million answers.
-    this.#send(TYPE.settings, 0, 0, `\0\x04${uint32(2 ** 30)}`);
-    this.#send(TYPE.windowUpdate, 0, 0, uint32(2 ** 30));
+    this.#send(TYPE.settings, 0, 0, `\0\x04${uint32(WINDOW)}`);
+    this.#send(TYPE.windowUpdate, 0, 0, uint32(WINDOW));
   }
 
   /** @returns whether the call has succeeded @throws Error if the connection is closed */
   call(message: string): Promise<boolean> {
+    return this.fetch(message).then(isAnswer);
+  }
+
+  /** Like `call`, but returns the response, or null. */
+  fetch(message: string): Promise<string | null> {
     return this.#ask(this.#begin(), FLAG.endStream, message);
   }
 
   /** Begins a streaming call. `ask` and `next` resolve with its next response, so only one may be under way. */
-  open() {
+  open(onMessage?: (message: string) => void) {
     const stream = this.#begin();
-    return { ask: (message: string) => this.#ask(stream, 0, message), next: () => this.#next(stream) };
+    if (onMessage !== undefined) this.#listeners.set(stream, onMessage);
+    return {
+      ask: (message: string) => this.#ask(stream, 0, message).then(isAnswer),
+      next: () => this.#next(stream).then(isAnswer),
+    };
   }
 
   #begin(): number {
@@ -171,12 +213,12 @@ export class EtcdConnection {
     return stream;
   }
 
-  #ask(stream: number, flags: number, message: string): Promise<boolean> {
+  #ask(stream: number, flags: number, message: string): Promise<string | null> {
     this.#send(TYPE.data, flags, stream, `\0${uint32(message.length)}${message}`);
     return this.#next(stream);
   }
 
-  #next(stream: number): Promise<boolean> {
+  #next(stream: number): Promise<string | null> {
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) throw closed();
       this.#calls.set(stream, { resolve, reject });
@@ -209,13 +251,38 @@ export class EtcdConnection {
       if (type === TYPE.settings || type === TYPE.ping) {
         const echo = type === TYPE.ping ? text.slice(at + FRAME_HEAD, end) : '';
         if ((flags & FLAG.ack) === 0) this.#send(type, FLAG.ack, 0, echo);
-      } else if (type === TYPE.data || type === TYPE.reset || flags & FLAG.endStream) {
-        // The stream of a failed call ends without a message.
-        this.#calls.get(stream)?.resolve(type === TYPE.data);
-        this.#calls.delete(stream);
-      }
+      } else if (type === TYPE.data) this.#takeData(stream, text.slice(at + FRAME_HEAD, end));
+      // The stream of a failed call ends without a message.
+      else if (type === TYPE.reset || flags & FLAG.endStream) this.#answer(stream, null);
       at = end;
     }
     this.#received = text.slice(at);
   }
+
+  #takeData(stream: number, data: string): void {
+    this.#consumed += data.length;
+    if (this.#consumed > WINDOW / 2) {
+      this.#send(TYPE.windowUpdate, 0, 0, uint32(this.#consumed));
+      this.#consumed = 0;
+    }
+    let { text, needed } = this.#partial.get(stream) ?? { text: '', needed: MESSAGE_HEAD };
+    text += data;
+    while (text.length >= needed) {
+      needed = MESSAGE_HEAD + ((text.charCodeAt(1) << 24) | uint24At(text, 2));
+      if (text.length < needed) break;
+      this.#answer(stream, text.slice(MESSAGE_HEAD, needed));
+      text = text.slice(needed);
+      needed = MESSAGE_HEAD;
+    }
+    if (text === '') this.#partial.delete(stream);
+    else this.#partial.set(stream, { text, needed });
+  }
+
+  #answer(stream: number, message: string | null): void {
+    if (message !== null) this.#listeners.get(stream)?.(message);
+    this.#calls.get(stream)?.resolve(message);
+    this.#calls.delete(stream);
+  }
 }
+
+const isAnswer = (response: string | null) => response !== null;

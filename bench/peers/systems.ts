@@ -12,11 +12,13 @@ import {
   statSync,
   symlinkSync,
 } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
 import { etcdOptions, type Member, planMembers } from '../../test/support/etcd.ts';
 import { measureMemory } from '../../test/support/memory.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
 import { bundleOf } from '../bundle.ts';
 import { familyCpuMsOf } from '../cpu.ts';
@@ -38,7 +40,13 @@ export async function fetchJson<T>(url: string, body?: object, method = 'POST'):
 }
 
 /** One process, which can be started again. */
-export type Server = { readonly url: string; start(): Promise<void>; kill(): Promise<void> };
+export type Server = {
+  readonly url: string;
+  /** The HTTP interface of a node whose `url` is its etcd port. */
+  readonly httpUrl?: string;
+  start(): Promise<void>;
+  kill(): Promise<void>;
+};
 export type Cluster = { readonly servers: readonly Server[]; leader(): Promise<Server> };
 
 /** The processes and the data of one part of the benchmark. */
@@ -74,12 +82,14 @@ export class System {
   async etcd(program: 'etcd' | 'actorum' = 'etcd'): Promise<Cluster> {
     const members = await planMembers(3);
     const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
-    const servers = members.map((member) => {
+    const ports = await freePorts(members.length);
+    const servers = members.map((member, position) => {
       const { name, http } = member;
       const dir = join(this.#dir, name);
       if (program === 'etcd') return this.#server('etcd', etcdOptions(member, members, dir), http, '/health');
-      const options = flags({ id: name, cluster, etcd: http, http: '127.0.0.1:0', 'data-dir': dir });
-      return this.#server(PROGRAM, ['serve', ...options], http, '/version');
+      const own = `127.0.0.1:${ports[position]}`;
+      const options = flags({ id: name, cluster, etcd: http, http: own, 'data-dir': dir });
+      return { ...this.#server(PROGRAM, ['serve', ...options], http, '/version'), httpUrl: `http://${own}` };
     });
     return this.#cluster(servers, async ({ url }) => {
       type Status = { leader: string; header: { member_id: string } };
@@ -151,6 +161,10 @@ export class System {
       .filter((file) => /^n\d\//.test(file))
       .map((file) => statSync(join(this.#dir, file), { throwIfNoEntry: false })?.blocks ?? 0);
     return blocks.reduce((sum, count) => sum + count, 0) * 512e-6;
+  }
+
+  removeData(node: string): Promise<void> {
+    return rm(join(this.#dir, node), { recursive: true });
   }
 
   /** The last lines that the servers have written. */

@@ -38,6 +38,21 @@ export const WORKFLOWS = [
   { what: '1,000 child machines', type: 'children', size: 1000, clients: 1, target: 1 },
 ] as const;
 
+/** The workloads of store.ts, each with its target as a ratio to etcd's rate. */
+export const STORE_TARGETS = {
+  create: 0.7,
+  update: 0.55,
+  'update, one client': null,
+  get: 0.4,
+  count: 0.5,
+  'first 500 keys': 0.5,
+  'keys only': 0.7,
+  'list all': 0.5,
+  '100 watchers of a prefix': 0.7,
+  'renew leases': 0.25,
+  'delete all': 0.4,
+} as const;
+
 type Figures = {
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -57,6 +72,14 @@ export type LoadRow = Figures & {
   readonly loadUs: number;
   check: 'not checked' | 'add up' | 'WRONG';
 };
+/** `stallMs` is the longest write of another client, and `anonymousMb` a peak. */
+export type StoreRow = Pick<LoadRow, 'system' | 'what' | 'perSecond' | 'anonymousMb' | 'failed'> & {
+  readonly kind: 'store';
+  readonly seconds: number;
+  readonly stallMs: number;
+  readonly elections: number;
+  readonly diskMb: number;
+};
 type MinuteRow = Figures & { readonly kind: 'minute'; readonly minute: number; readonly diskMb: number };
 type OutageRow = {
   readonly kind: 'outage';
@@ -72,7 +95,7 @@ type RatioRow = {
   readonly bound: 'at least' | 'at most';
   readonly target: number;
 };
-export type Row = LoadRow | MinuteRow | OutageRow | RatioRow;
+export type Row = LoadRow | StoreRow | MinuteRow | OutageRow | RatioRow;
 
 /** The project's targets, as far as these rows of one run have both sides. */
 export function ratiosOf(rows: readonly Row[]): RatioRow[] {
@@ -113,6 +136,31 @@ export function ratiosOf(rows: readonly Row[]): RatioRow[] {
   });
 }
 
+export function storeRatiosOf(rows: readonly Row[]): RatioRow[] {
+  const of = (system: string) =>
+    rows.filter((row) => row.kind === 'store').filter((row) => row.system === system);
+  const [ours, theirs] = [of(WHAT.grpc), of(WHAT.etcd)];
+  if (ours.length === 0 || ours.length !== theirs.length) return [];
+  const rates = ours.flatMap(({ what, perSecond }, position): RatioRow[] => {
+    const target = STORE_TARGETS[what as keyof typeof STORE_TARGETS];
+    const ratio = perSecond / (theirs[position] as StoreRow).perSecond;
+    return target === null
+      ? []
+      : [{ kind: 'ratio', what: `${what}, beside etcd`, ratio, bound: 'at least', target }];
+  });
+  const peak = (some: readonly StoreRow[]) => Math.max(...some.map(({ anonymousMb }) => anonymousMb));
+  return [
+    ...rates,
+    {
+      kind: 'ratio',
+      what: 'their peak memory',
+      ratio: peak(ours) / peak(theirs),
+      bound: 'at most',
+      target: 1,
+    },
+  ];
+}
+
 const SPEED: Column<Figures>[] = [
   ['per second', ({ perSecond }) => Math.round(perSecond)],
   ['p50 ms', ({ p50Ms }) => p50Ms],
@@ -140,6 +188,17 @@ export function tableOf(rows: readonly Row[]): string {
       ...MEMORY,
       ERRORS,
       ['counters', ({ check }) => check],
+    ]),
+    ...table('store', [
+      ['system', ({ system }) => system],
+      ['values of 2 kB', ({ what }) => what],
+      ['per second', ({ perSecond }) => perSecond],
+      ['seconds', ({ seconds }) => seconds],
+      ['longest other write, ms', ({ stallMs }) => Math.round(stallMs)],
+      ['elections', ({ elections }) => elections],
+      ['peak anonymous MB', ({ anonymousMb }) => Math.round(anonymousMb)],
+      ['disk MB', ({ diskMb }) => Math.round(diskMb)],
+      ['errors', ({ failed }) => failed],
     ]),
     ...table('outage', [
       ['system', ({ system }) => system],
