@@ -117,7 +117,7 @@ export type SnapshotReader = {
    */
   scan(prefix: string, from: string): Iterable<ScannedItem>;
   /**
-   * Reads about `maxBytes` of items, or fewer among many removed ones, in ascending order of their keys. Keys above 400 bytes with
+   * Reads about `maxBytes` of items, or fewer among many removed ones, in ascending order of their keys. Keys above 1,900 bytes with
    * the same beginning have another order, which is the same on all nodes.
    * @param after the last key of the previous chunk; null for the first chunk
    * @returns `next`: the key at which this chunk ends; null if it is the last one

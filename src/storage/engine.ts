@@ -12,8 +12,8 @@ import type { DiskFailure } from '../runtime/ports.ts';
  */
 export type Key = string;
 
-/** LMDB's own limit is 511 bytes. */
-export const MAX_KEY_BYTES = 500;
+/** The limit of lmdb-js is 1,978 bytes. */
+export const MAX_KEY_BYTES = 1950;
 
 /** A change of one key: its new value, or null for its removal. */
 export type Put<V> = readonly [key: Key, value: V | null];

@@ -25,12 +25,15 @@ const NAME_END = '\x01';
 const NAME_PAST = '\x02';
 /**
  * A name with more bytes than this is shortened in the key, and followed by its hash. The record contains the whole
- * name.
+ * name. Such names lose their order, so the limit is well above that of a client's key.
  */
-const MAX_NAME_BYTES = 400;
-const KEPT_BYTES = 320;
+const MAX_NAME_BYTES = 1900;
+const KEPT_BYTES = 1820;
 /** Marks a shortened name. No escaped name contains it. */
 const CUT = '\x02\x05';
+
+/** The lowest code unit that does not stand for itself. No byte of UTF-8 is as high. */
+const WIDE = 0xfa;
 
 const utf8 = new TextEncoder();
 
@@ -155,7 +158,7 @@ export function isKey(key: Key): boolean {
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: keys contain the bytes 1 and 2 as separators.
-const PLAIN = /^[\x03-\x7f]*$/;
+const PLAIN = /^[\x03-\xf9]*$/;
 
 /** Encodes a name as bytes without 0 and 1, which sort like its code units. */
 function nameField(name: string): string {
@@ -164,20 +167,14 @@ function nameField(name: string): string {
   return `${field.slice(0, KEPT_BYTES)}${CUT}${bytesToHex(sha256(utf8.encode(field)))}`;
 }
 
-/**
- * Encodes code units as UTF-8 does with code points, surrogates included. The units 0, 1 and 2 become two bytes, the
- * first of which is 2.
- */
+/** The units 0, 1 and 2 become two bytes, the first of which is 2. Those from `WIDE` on become three. */
 function escaped(name: string): string {
   let field = '';
   for (let i = 0; i < name.length; i += 1) {
     const unit = name.charCodeAt(i);
     if (unit < 3) field += String.fromCharCode(2, 2 + unit);
-    else if (unit < 0x80) field += name[i];
-    else if (unit < 0x800) field += String.fromCharCode(0xc0 | (unit >> 6), 0x80 | (unit & 0x3f));
-    else {
-      field += String.fromCharCode(0xe0 | (unit >> 12), 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f));
-    }
+    else if (unit < WIDE) field += name[i];
+    else field += String.fromCharCode(WIDE + (unit >> 14), 0x80 | ((unit >> 7) & 0x7f), 0x80 | (unit & 0x7f));
   }
   return field;
 }
@@ -200,15 +197,19 @@ export function describeKey(key: Key): string {
 /** The name in a key, quoted. For a shortened name: its beginning, and the hash. */
 function nameIn(field: string): string {
   const [kept = '', hash] = field.split('\x02\x05');
-  const bytes = kept.replace(ESCAPED, (_, unit: string) => String.fromCharCode(unit.charCodeAt(0) - 2));
-  const name = new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
+  const name = kept.replace(ESCAPED, (bytes) => {
+    const [first = 0, second = 0, third = 0] = Array.from(bytes, (byte) => byte.charCodeAt(0));
+    return String.fromCharCode(
+      first === 2 ? second - 2 : ((first - WIDE) << 14) | ((second & 0x7f) << 7) | (third & 0x7f),
+    );
+  });
   return hash === undefined
     ? JSON.stringify(name)
-    : `${JSON.stringify(name)}… (SHA-256 ${hash.slice(0, 16)}…)`;
+    : `${JSON.stringify(name.slice(0, 320))}… (SHA-256 ${hash.slice(0, 16)}…)`;
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the byte 2 is the escape character of keys.
-const ESCAPED = /\x02([\x02-\x04])/g;
+const ESCAPED = /\x02[\x02-\x04]|[\xfa-\xfd][\x80-\xff]{2}/g;
 
 /** The ranges of keys that this format does not use. */
 export const OUTSIDE: readonly { readonly from: Key; readonly to: Key }[] = [

@@ -47,7 +47,7 @@ const happening = fc.record({
   m: fc.nat(1000),
 });
 
-const LONG = 'x'.repeat(600);
+const LONG = 'x'.repeat(2000);
 const NAMES = ['', 'a', 'b', 'ab', '\0', 'é', '𝒳', '￿', '!', `${LONG}1`, `${LONG}2`, LONG];
 const codec = new CheckedRecords();
 

@@ -74,7 +74,7 @@ describe('a record', () => {
 
 const name = fc.oneof(
   fc.string({ unit: codePoint }),
-  fc.string({ minLength: 380, maxLength: 700 }),
+  fc.string({ maxLength: 40, size: 'max' }).map((end) => 'x'.repeat(1880) + end),
   fc.constantFrom('', '\0', '\x01', '\x02', '\x03', '\x02\x05', 'a\0b', '\ud800', '\udfff\ud800', '￿', 'é'),
 );
 
@@ -117,7 +117,7 @@ describe('a key', () => {
   });
 
   it('has a description for error messages', () => {
-    const long = 'x'.repeat(500);
+    const long = 'x'.repeat(2000);
     expect(describeKey(superblockKey(1, 0))).toBe('superblock 1, copy 0');
     expect(describeKey(logKey(17, 17, 4))).toBe('log record 17 (batch 4)');
     expect(describeKey(logKey(17, 20, 4))).toBe('log record 17 to 20 (batch 4)');

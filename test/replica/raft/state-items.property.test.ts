@@ -19,15 +19,15 @@ import { MORE, SOAK } from '../../support/more.ts';
  */
 
 const codec = new CheckedRecords();
-/** Names above 400 bytes are stored by their hashes. */
+/** Names above 1,900 bytes are stored by their hashes. */
 const PREFIXES = [
   'a/',
   'a/b',
   'b/\0',
   'b/\uffff',
-  `c/${'x'.repeat(317)}`,
-  `c/${'x'.repeat(398)}`,
-  `c/${'é'.repeat(250)}`,
+  `c/${'x'.repeat(1817)}`,
+  `c/${'x'.repeat(1898)}`,
+  `c/${'€'.repeat(700)}`,
 ];
 type Model = Map<string, Json>;
 

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { Put } from '../../../src/storage/engine.ts';
+import { MAX_KEY_BYTES, type Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 
 it('a compaction shrinks the file, and keeps the commits before, during and after it', async () => {
@@ -26,4 +26,22 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   await reopened.close();
   expect(statSync(join(directory, 'data.mdb')).size).toBeLessThan(100_000);
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
+});
+
+it('stores and finds keys of the greatest length', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-long-keys-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const engine = await LmdbEngine.open(directory);
+  const records = Array.from(
+    { length: 60 },
+    (_, i) => [`${10 + i}`.padStart(MAX_KEY_BYTES, '\xfa'), Buffer.alloc(1 + 2000 * i, i)] as const,
+  );
+  expect(await new Promise((done) => engine.commit(records, done))).toBeNull();
+  const found = [...engine.range('a', '\xff')];
+  expect(found.map(([key]) => key)).toEqual(records.map(([key]) => key));
+  for (const [i, [key, value]] of records.entries()) {
+    const copies = [found[i]?.[1], engine.last(key.slice(0, -1), `${key}\x01`)?.[1]];
+    expect(copies.map((copy) => copy && value.equals(copy))).toEqual([true, true]);
+  }
+  await engine.close();
 });
