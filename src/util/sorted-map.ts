@@ -24,7 +24,8 @@ export function* merged<T>(
       }
       if (least === null) return;
       yield least;
-      for (const [i, head] of heads.entries()) {
+      for (let i = 0; i < heads.length; i += 1) {
+        const head = heads[i] as (typeof heads)[number];
         if (!head.done && head.value[0] === least[0])
           heads[i] = (sources[i] as Iterator<readonly [string, T]>).next();
       }

@@ -30,7 +30,7 @@ import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
 import { estimateSize } from '../state-items.ts';
-import { decodeMetadata, encodeKey, type KeyEntry, type KeyItem, sizeOf } from './key-items.ts';
+import { decodeMetadata, encodeKey, INLINE_BYTES, type KeyEntry, type KeyItem, sizeOf } from './key-items.ts';
 import type { KeyView } from './key-view.ts';
 
 /** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
@@ -394,7 +394,7 @@ class Draft {
     scanned.current += SCANNED_KEY_BYTES + valueBytes;
     scanned.largest = Math.max(scanned.largest, scanned.current);
     if (scanned.total - scanned.largest > MAX_SCANNED_BYTES) this.excess ??= SCANS_TOO_MUCH;
-    return costOf(key.length + valueBytes);
+    return costOf(key.length + valueBytes) + Number(valueBytes > INLINE_BYTES);
   }
 
   /** Begins a scan. One at a named revision does not see the writes of the transaction. */
