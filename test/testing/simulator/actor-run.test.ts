@@ -44,7 +44,7 @@ it.each(Object.entries({ order, seats, lease, todo }))(
 it('long contexts are rebuilt from their deltas under faults', () => {
   const nemesis = 'kill:leader@0.3,partition@0.3,duplicate:0.05';
   const options = { nodes: '3', 'time-limit': '4', rate: '60', 'checkpoint-entries': '20', nemesis };
-  const runs = seeds(1).map((seed) => simulateActors(notes, seed, options));
+  const runs = (SOAK ? seeds(1) : [3]).map((seed) => simulateActors(notes, seed, options));
   expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
   // Some run must take every event, or some kinds of delta are not tested.
   expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);
@@ -58,7 +58,7 @@ it('a seed repeats a run', () => {
  * Seeds whose short runs of order find the planted bugs, and meet a later version and an edit. A change of the
  * simulator can move them: `npm run mutants -- --only actor-run` tells.
  */
-const DEPLOY_SEEDS = [4, 5, 10];
+const DEPLOY_SEEDS = [3, 6, 26];
 
 it.each(Object.entries({ order, seats }))(
   '%s survives deploys, rollbacks and changes of leader',
