@@ -5,10 +5,9 @@ import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
-import { describeKey } from '../keys.ts';
-import { damaged, RESTORE, StorageError } from '../storage-error.ts';
+import { RESTORE, StorageError } from '../storage-error.ts';
 import { ADVICE, syncDirectory } from './journal-file.ts';
-import { decodeKey, encodeBound, encodeKey } from './lmdb-keys.ts';
+import { decodeKey, encodeBound, encodeKey, explainReadError, outOfOrder, verifyOrder } from './lmdb-keys.ts';
 
 /**
  * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
@@ -202,7 +201,8 @@ type Store = RootDatabase<Buffer, Buffer>;
  * earlier.
  *
  * A damaged key misleads LMDB's binary search, which then ends next to that key, or between keys that do not enclose
- * its target. So each search verifies the keys on both sides of its result, and throws `StorageError` for wrong ones.
+ * its target. A damaged pointer can also put an intact key in the place of another. So each search verifies two keys on
+ * either side of its result, and their order.
  */
 export class LmdbEngine implements Engine<Bytes> {
   #db: Store;
@@ -249,18 +249,18 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   get(key: Key): Bytes | null {
-    return this.#db.get(encodeKey(key)) ?? null;
+    try {
+      return this.#db.get(encodeKey(key)) ?? null;
+    } catch (error) {
+      throw explainReadError(error);
+    }
   }
 
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
     let last: Key | null = null;
-    for (const bytes of this.#db.getKeys({ start: encodeBound(from) })) {
-      const key: Key = decodeNext(bytes, last, from);
-      if (key >= to) break;
-      last = key;
-    }
+    for (const [key] of verifyOrder(this.#walk(from), { from, to })) last = key;
     if (last === null) {
-      this.#verifyKeyBefore(from);
+      this.#verifyKeysBefore(from);
       return null;
     }
     const value = this.get(last);
@@ -269,30 +269,38 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   *range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
-    this.#verifyKeyBefore(from);
-    let key: Key | null = null;
-    for (const record of this.#db.getRange({ start: encodeBound(from) })) {
-      key = decodeNext(record.key, key, from);
-      if (key >= to) return;
-      yield [key, record.value];
-    }
+    this.#verifyKeysBefore(from);
+    for (const [key, value] of verifyOrder(this.#walk(from, { values: true }), { from, to }))
+      yield [key, value as Bytes];
   }
 
   *keys(from: Key, to: Key): Iterable<Key> {
-    this.#verifyKeyBefore(from);
-    let key: Key | null = null;
-    for (const bytes of this.#db.getKeys({ start: encodeBound(from) })) {
-      key = decodeNext(bytes, key, from);
-      if (key >= to) return;
-      yield key;
-    }
+    this.#verifyKeysBefore(from);
+    for (const [key] of verifyOrder(this.#walk(from), { from, to })) yield key;
   }
 
-  #verifyKeyBefore(from: Key): void {
-    const start = encodeBound(from);
-    for (const bytes of this.#db.getKeys({ start, reverse: true, limit: 1 })) {
-      const key = decodeKey(bytes);
-      if (key >= from && !start.equals(bytes)) throw outOfOrder(key);
+  #verifyKeysBefore(from: Key): void {
+    const [nearest, second] = this.#walk(from, { reverse: true });
+    if (nearest === undefined) return;
+    if (nearest[0] > from || (second !== undefined && second[0] >= nearest[0])) throw outOfOrder(nearest[0]);
+  }
+
+  /** Yields the records from a place to one end of the database. */
+  *#walk(from: Key, { values = false, reverse = false } = {}): Iterable<readonly [Key, Bytes?]> {
+    const options = { start: encodeBound(from), reverse };
+    let reached = options.start;
+    try {
+      for (const found of values ? this.#db.getRange(options) : this.#db.getKeys(options)) {
+        const isKey = Buffer.isBuffer(found);
+        reached = isKey ? found : found.key;
+        yield isKey ? [decodeKey(reached)] : [decodeKey(reached), found.value];
+      }
+      // A cursor also stops at a damaged key of length zero.
+      const [end] = this.#db.getKeys({ reverse: !reverse, limit: 1 });
+      const isAtEnd = end === undefined ? this.usedBytes === 0 : end.compare(reached) !== (reverse ? -1 : 1);
+      if (!isAtEnd) throw outOfOrder(from);
+    } catch (error) {
+      throw explainReadError(error);
     }
   }
 
@@ -407,15 +415,4 @@ function wasCutShort({ code }: NativeError, file: string): boolean {
 function failureOf({ code, message }: NativeError): DiskFailure {
   const kind = FULL.has(code) ? 'full' : 'io';
   return { kind, text: `${message}; ${ADVICE[kind]}` };
-}
-
-/** Decodes the key that a search for `from` has found after `previous`. */
-function decodeNext(bytes: Buffer, previous: Key | null, from: Key): Key {
-  const key = decodeKey(bytes);
-  if (previous === null ? key < from : key <= previous) throw outOfOrder(key);
-  return key;
-}
-
-function outOfOrder(key: Key): StorageError {
-  return damaged(`the index of the database is damaged near ${describeKey(key)}`);
 }

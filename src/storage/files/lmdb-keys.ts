@@ -1,5 +1,6 @@
 import { hash } from '../../util/hash.ts';
 import type { Key } from '../engine.ts';
+import type { KeyRange } from '../keys.ts';
 import { damaged } from '../storage-error.ts';
 
 /**
@@ -33,4 +34,33 @@ export function decodeKey(bytes: Buffer): Key {
   const whole = bytes.toString('latin1');
   if (BARE_KEYS.has(whole)) return whole;
   throw damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
+}
+
+/**
+ * Yields the records of a range from a cursor that begins there, each only when the next key has proved greater.
+ * @throws StorageError if a key is out of order
+ */
+export function* verifyOrder<R extends readonly [Key, unknown?]>(
+  records: Iterable<R>,
+  { from, to }: KeyRange,
+): Iterable<R> {
+  let previous: R | null = null;
+  for (const record of records) {
+    const key = record[0];
+    if (previous === null ? key < from : key <= previous[0]) throw outOfOrder(key);
+    if (previous !== null && previous[0] >= to) return;
+    if (previous !== null) yield previous;
+    previous = record;
+  }
+  if (previous !== null && previous[0] < to) yield previous;
+}
+
+export function outOfOrder(key: Key): Error {
+  return damaged(`the index of the database is damaged near ${JSON.stringify(key.slice(0, 100))}`);
+}
+
+/** Converts the errors with which LMDB reports a damaged page. */
+export function explainReadError(error: unknown): unknown {
+  const [reason] = /MDB_(?:BAD_TXN|CORRUPTED|PAGE_NOTFOUND)|Invalid key size/.exec(String(error)) ?? [];
+  return reason === undefined ? error : damaged(`the index of the database is damaged (${reason})`);
 }

@@ -9,6 +9,7 @@ import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { verifyOrder } from '../../../src/storage/files/lmdb-keys.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
@@ -146,4 +147,13 @@ it('a flipped bit in the name or the batch of a key hides no record, in a leaf o
       [key.length, 0],
     ] as const)
       await flip(start + offset, bit);
+});
+
+it('an intact key in the place of another is reported before it is used', () => {
+  // A damaged pointer leads to "e" in place of "b".
+  const found = ['e', 'c', 'd', 'e'].map((key) => [key] as const);
+  for (const to of ['c', 'z']) {
+    const records = verifyOrder(found, { from: 'b', to })[Symbol.iterator]();
+    expect(() => records.next()).toThrow('the index of the database is damaged');
+  }
 });

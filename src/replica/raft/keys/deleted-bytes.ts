@@ -43,22 +43,22 @@ export class DeletedBytes {
     this.#total += estimateRemoval(key);
   }
 
+  /** Returns how many deletions `check` accepts at most. */
+  countFitting({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): number {
+    return Math.max(0, Math.floor((deletionLimit - this.#total) / PAGE_BYTES));
+  }
+
   /** Refuses writes whose deletions exceed the leader's limit. */
   check(writes: Plan['writes'], { deletionLimit }: Stamps): Refusal | null {
     if (deletionLimit === undefined) return null;
-    let [total, deletions, fitting] = [this.#total, 0, 0];
+    let [total, fitting] = [this.#total, 0];
     for (const [key, state] of writes) {
       if (state !== null) continue;
       total += estimateRemoval(key);
-      deletions += 1;
-      if (total <= deletionLimit) fitting += 1;
+      if (total > deletionLimit) return refuseDeletion(fitting);
+      fitting += 1;
     }
-    if (fitting === deletions) return null;
-    const text =
-      `nothing was deleted: the fullest disk has room to record the deletion of ${counted(fitting, 'key')} now, and ` +
-      `the request deletes ${counted(deletions, 'key')}. Delete in parts, such as longer prefixes; each part makes ` +
-      'room for the next within seconds';
-    return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
+    return null;
   }
 
   /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
@@ -81,4 +81,11 @@ export class DeletedBytes {
 
 function estimateRemoval(key: string): number {
   return PAGE_BYTES + KEY_COPIES * key.length;
+}
+
+function refuseDeletion(fitting: number): Refusal {
+  const text =
+    `nothing was deleted: the fullest disk has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
+    'Delete in parts, such as longer prefixes; each part makes room for the next within seconds';
+  return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
 }

@@ -223,6 +223,7 @@ export class KeyStore {
       leases: this.leases,
       revision: this.#index,
       format: JSON_RESULT,
+      maxDeletions: this.deleted.countFitting(transaction),
     };
     const plan = yield* planTransaction(transaction, setting);
     if (plan.type === 'error') return plan;

@@ -57,6 +57,8 @@ export type Setting = {
   /** The revision of its writes. */
   readonly revision: number;
   readonly format: ResultFormat;
+  /** The caller refuses a plan that deletes more keys than this, so a deletion need not look for further ones. */
+  readonly maxDeletions?: number;
 };
 
 /** Null deletes the key. `stored` spares a second read of the item that the write replaces. */
@@ -347,6 +349,7 @@ class Draft {
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
       this.#write(key, null, item);
+      if (count > (this.#setting.maxDeletions ?? count)) break;
     }
     return { type: 'delete', revision: this.#revision, count, previous };
   }
