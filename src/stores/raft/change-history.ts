@@ -44,11 +44,7 @@ type Block = {
   /** The log index of the last entry in this block. */
   readonly last: number;
   readonly bytes: number;
-  /**
-   * The block's entries. Small entries are packed into a single JSON string, which uses a fifth of the memory and
-   * reduces garbage collection work.
-   */
-  readonly changes: readonly RecordedChange[] | string;
+  readonly changes: readonly RecordedChange[];
 };
 
 /**
@@ -103,15 +99,11 @@ export class ChangeHistory {
   *after(index: number): Generator<RecordedChange, void> {
     const blocks = this.#blocks.slice(this.#blocks.findLastIndex(({ last }) => last <= index) + 1);
     for (const { changes } of [...blocks, { changes: this.#open }])
-      for (const change of unpack(changes)) if (change.index > index) yield change;
+      for (const change of changes) if (change.index > index) yield change;
   }
 
   #closeBlock(): void {
-    const [open, bytes] = [this.#open, this.#openBytes];
-    const isPacked = open.length > 1 && bytes < 2 * ENTRY_BYTES * open.length;
-    const changes = isPacked
-      ? JSON.stringify(open.map(({ index, key, value }) => [index, key, value]))
-      : open;
+    const [changes, bytes] = [this.#open, this.#openBytes];
     this.#blocks.push({ last: this.#latest, bytes, changes });
     [this.#open, this.#openBytes] = [[], 0];
     for (this.#bytes += bytes; this.#bytes > this.#limitBytes; ) {
@@ -120,13 +112,4 @@ export class ChangeHistory {
       this.#floor = oldest.last;
     }
   }
-}
-
-function unpack(changes: Block['changes']): readonly RecordedChange[] {
-  if (typeof changes !== 'string') return changes;
-  return (JSON.parse(changes) as [number, string, JsonText][]).map(([index, key, value]) => ({
-    index,
-    key,
-    value,
-  }));
 }
