@@ -73,8 +73,12 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
   await runCommand(restoreCommand, [copy.urls[0] as string, file]);
   const copied = async () => (await copy.ask('GET', '/actors/account/shop')).body;
   await expect.poll(copied, PATIENT).toMatchObject({ deadLetterCount: COUNT });
+  // An embedded node that stops while it offers the dead letters leaves their steps under suspicion, and its successor
+  // then commits an attempt before each of them. This event arrives once all have been offered.
+  await copy.client.actor('account', 'buyer').send(pay('shop', 'CREDIT', 1, -3));
+  await expect.poll(copied, PATIENT).toMatchObject({ context: { credited: [-1, -2, -3] } });
   await copy.restart(AFTER);
-  await expect.poll(async () => (await copied()).context.credited, PATIENT).toEqual([-1, -2, ...numbers]);
+  await expect.poll(async () => (await copied()).context.credited, PATIENT).toEqual([-1, -2, -3, ...numbers]);
   expect(await copied()).not.toHaveProperty('deadLetters');
 });
 
