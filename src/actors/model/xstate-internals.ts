@@ -403,9 +403,13 @@ export function listSpawnedLogics(
   );
 }
 
+const spawns = new WeakMap<AnyStateMachine, readonly Spawn[]>();
+
 /** Lists all `spawnChild` actions of a machine. */
 export function listSpawns(machine: AnyStateMachine): readonly Spawn[] {
-  return listActions(machine).flatMap(([, actions]) => actions.filter(isSpawn));
+  const all = spawns.get(machine) ?? listActions(machine).flatMap(([, actions]) => actions.filter(isSpawn));
+  spawns.set(machine, all);
+  return all;
 }
 
 function isSpawn(action: Spawn | undefined): boolean {

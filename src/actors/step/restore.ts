@@ -275,9 +275,13 @@ class Loader implements StoredChildren {
     }
     this.hasChanged ||= entered.length > 0;
     if (this.#isLazy || live.timers.length + this.index.all.length === 0) return;
-    if (this.#isSameCode && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
+    const present = [...nodes.flatMap(describeState), ...describeSpawns(machine)];
+    // A deploy leaves most children as they are, and matching thousands of them is slow.
+    const isUntouched =
+      actor !== live.root && !isOutdated && JSON.stringify(declared) === JSON.stringify(present);
+    if ((this.#isSameCode || isUntouched) && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
     const matches = matchMachine(machine, nodes, entered, {
-      before: declared ?? [...nodes.flatMap(describeState), ...describeSpawns(machine)],
+      before: declared ?? present,
       running: this.#listRunning(actor),
       settled: current.settled,
       isReplaced: isMoved,
