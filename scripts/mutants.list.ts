@@ -345,6 +345,96 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/actors/step/differential.property.test.ts',
     title: 'supported XState',
   },
+  // Code never rewrites what it cannot read.
+  {
+    name: 'old code stores a finished child without its version',
+    file: 'src/actors/step/save.ts',
+    search: '...unread,',
+    replace: '',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A parent never reads the data of another version.
+  {
+    name: 'old code reads a finished child of a later version',
+    file: 'src/actors/step/restore.ts',
+    search: 'this.#hasOtherVersion(record, logic)',
+    replace: 'false',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A save drops no part of a child.
+  {
+    name: 'a finished child loses its children',
+    file: 'src/actors/step/save.ts',
+    search: 'const slots = xstate.childrenOf(actor);',
+    replace: 'const slots = xstate.isRunning(actor) ? xstate.childrenOf(actor) : {};',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A parent learns that its child has ended.
+  {
+    name: 'a migration ends a child silently',
+    file: 'src/actors/step/restore.ts',
+    search: 'checkCompletion(actor, resolved, entered);',
+    replace: 'void 0;',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // An event is what it was when it was sent.
+  {
+    name: 'a sender changes an event that waits',
+    file: 'src/actors/model/capture.ts',
+    search: 'if (copies.size === 0) return this.#value;',
+    replace: 'return this.#value;',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // Only live work sends events.
+  {
+    name: 'an abandoned attempt still sends',
+    file: 'src/actors/executor/attempts.ts',
+    search: 'attempt.outcome !== undefined && !attempt.isFinal',
+    replace: 'false',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A callback gets the events that this owner has committed.
+  {
+    name: 'a step outruns the restart of a callback',
+    file: 'src/actors/executor/attempts.ts',
+    search: 'this.#deliverLastEvents(name, actor, key);',
+    replace: '',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A suspension loses no event.
+  {
+    name: 'the event that suspends an actor is dropped',
+    file: 'src/actors/executor/runner.ts',
+    search: 'pending?.isKept',
+    replace: 'pending && false',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // A copy never talks to its original.
+  {
+    name: 'an export names its root by its address',
+    file: 'src/actors/step/export.ts',
+    search: 'if (name !== live.name)',
+    replace: 'if (name !== live.name || child === undefined)',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
+  // An import restores every value.
+  {
+    name: 'an import keeps only what JSON can hold',
+    file: 'src/actors/step/import.ts',
+    search: 'this.#restoreValues(root, body);',
+    replace: '',
+    test: 'test/actors/step/differential.property.test.ts',
+    title: 'newest supported XState',
+  },
   // Running work is matched to new code by meaning.
   {
     name: 'deploy: running work is matched by its id',

@@ -109,6 +109,10 @@ export function randomSystem(
       (args: Any) => find(args) && args.enqueue.sendTo(find(args), { ...sent, refs: [args.self] }, options),
     );
   };
+  const tellCallbacks = x.enqueueActions(({ self, enqueue }: Any) => {
+    for (const child of Object.values<Any>(self._snapshot?.children ?? {}))
+      if (child.src === 'callback') enqueue.sendTo(child, { type: 'EXIT' });
+  });
   const delayed = () => ({
     delay: 10 * (1 + tape.below(4)),
     ...(tape.chance(1, 2) ? { id: `t${tape.below(2)}` } : {}),
@@ -210,7 +214,7 @@ export function randomSystem(
     if (level === 0 && tape.chance(1, 3)) return race();
     return {
       entry: [count, ...actions()],
-      exit: actions(),
+      exit: [...actions(), tellCallbacks],
       invoke,
       on: Object.fromEntries(tape.list(3, () => [tape.pick(EVENTS), transition(targets)])),
       after: Object.fromEntries(tape.list(1, () => [10 * (1 + tape.below(4)), transition(targets)])),

@@ -335,7 +335,7 @@ class Comparison {
 }
 
 /** Seeds that notice the bugs of scripts/mutants.list.ts. */
-const WITH_PLANTED_BUGS = [17, 26];
+const WITH_PLANTED_BUGS = [1, 2, 7, 9, 11, 16, 27, 48];
 
 const range = (first: number, last = first) =>
   Array.from({ length: last - first + 1 }, (_, at) => first + at);

@@ -64,7 +64,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/server/routes/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/server/http/web-fetch.ts': 'it stands in for that socket',
       'src/testing/test-node/test-node.ts': 'it takes a date as an option',
-      'src/actors/model/patches.ts': 'it stores dates',
+      'src/actors/model/capture.ts', 'src/actors/model/patches.ts': 'it stores dates',
       'src/actors/model/values.ts': 'it stores dates',
       'src/protocol/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
