@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { ServerCredentials } from '@grpc/grpc-js';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
@@ -50,20 +49,17 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const limits = { ...LIMITS, ...options.limits };
   const { unread = new UnreadBudget(limits) } = options;
   const calls = new Calls(new Member(node), limits, log, auditLog, unread);
-  const sockets = new Map<string, Socket>();
+  const sockets = new Set<Socket>();
   const gateway = createGateway(calls, limits, unread);
-  const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
+  const grpc = createGrpcServer(calls);
   const listener = createListener(tls, limits, (socket, isHttp2) => {
-    // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.
-    if (sockets.has(peerOf(socket))) sockets.set(peerOf(socket), socket);
-    if (isHttp2) grpc.injectConnection(socket);
+    if (isHttp2) grpc.accept(socket);
     else gateway.emit('connection', socket);
   });
   listener.maxConnections = limits.connections;
   listener.on('connection', (socket) => {
-    const peer = peerOf(socket);
-    sockets.set(peer, socket);
-    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(peer));
+    sockets.add(socket);
+    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(socket));
   });
   listener.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
     // A TCP probe closes its connection before the handshake.
@@ -72,11 +68,11 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const close = async () => {
     listener.close();
     calls.endStreams();
-    grpc.destroy();
+    grpc.close();
     await pollUntil(() => calls.open === 0, limits.requestMs);
     gateway.close();
     await pollUntil(() => sockets.size === 0, limits.drainMs);
-    for (const socket of sockets.values()) socket.destroy();
+    for (const socket of sockets) socket.destroy();
   };
   await once(listener.listen(port, host), 'listening').catch(async (error) => {
     await close();
@@ -85,10 +81,6 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   listener.on('error', (error) => log.warn(`the etcd port cannot accept a connection: ${error.message}`));
   const address = { host: findPublicHost(node, host), port: (listener.address() as AddressInfo).port };
   return { url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`, close };
-}
-
-function peerOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
 }
 
 function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {
