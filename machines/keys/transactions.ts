@@ -98,7 +98,10 @@ export function transactionOf(...steps: readonly Step[]): Transaction {
 
 /** Lists the reads, puts and deletes of all branches, nested ones included. */
 export function listSteps(step: Step): Exclude<Step, Transaction>[] {
-  return step.type === 'txn' ? [...step.success, ...step.failure].flatMap(listSteps) : [step];
+  if (step.type !== 'txn') return [step];
+  const steps = [...step.success, ...step.failure];
+  // `flatMap` is slow, and few transactions are nested.
+  return steps.every((one) => one.type !== 'txn') ? steps : steps.flatMap(listSteps);
 }
 
 export function isReadOnly(transaction: Transaction): boolean {
