@@ -211,6 +211,7 @@ export class Gossip {
   #applyMembers(): void {
     for (const name of this.#otherMembers) if (!this.#peers.has(name)) this.#addPeer(name);
     this.#tombstones.setPeers(this.#otherMembers);
+    this.#scheduleSweep();
   }
 
   #addPeer(name: string): Peer {
@@ -330,7 +331,10 @@ export class Gossip {
     }
     const { taken, isNewIncarnation, needsHello, outlivedBy } = peer.link.receive(message, this.#epoch);
     if (outlivedBy !== null) this.#raiseEpoch(outlivedBy);
-    if (outlivedBy !== null || isNewIncarnation) this.#tombstones.startOver();
+    if (outlivedBy !== null || isNewIncarnation) {
+      this.#tombstones.startOver();
+      this.#scheduleSweep();
+    }
     if (isNewIncarnation) {
       peer.sync = null;
       peer.actor.inbox.next({ type: 'peer.met' });
@@ -562,7 +566,7 @@ export class Gossip {
   }
 
   #scheduleSweep(): void {
-    if (this.#sweeps || this.#tombstones.ageing === 0) return;
+    if (this.#sweeps || !this.#tombstones.needsSweep) return;
     this.#sweeps = true;
     this.#host.timers.set('gossip sweep', this.#host.intervalMs, () => {
       this.#sweeps = false;

@@ -100,6 +100,10 @@ type State = 'held' | 'ripe' | 'condemned';
 /** The saved state of one tombstone's statechart. It is first saved when the statechart receives an event. */
 type Record = { readonly value: State; readonly context: TombstoneContext };
 
+const snapshotOf = (value: State) =>
+  stepper.machine.resolveState({ value, context: stepper.start({ peers: [] }).snapshot.context });
+const SNAPSHOTS = { held: snapshotOf('held'), ripe: snapshotOf('ripe'), condemned: snapshotOf('condemned') };
+
 /**
  * Garbage-collects a node's tombstones. Each tombstone runs its own statechart; tombstone.machine.ts has the protocol.
  */
@@ -110,6 +114,8 @@ export class Tombstones {
   /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
   readonly #ageing = new Map<string, number>();
   readonly #records = new Map<string, Record>();
+  /** The tombstones that `startOver` has left for later. Each starts over before it takes any other event. */
+  readonly #outdated = new Set<string>();
 
   constructor(host: TombstonesHost) {
     this.#host = host;
@@ -124,9 +130,8 @@ export class Tombstones {
     this.startOver();
   }
 
-  /** How many tombstones are still in their grace period. */
-  get ageing(): number {
-    return this.#ageing.size;
+  get needsSweep(): boolean {
+    return this.#ageing.size > 0 || this.#outdated.size > 0;
   }
 
   /** Returns the queue of tombstone announcements that `peer` has not acknowledged yet. */
@@ -140,6 +145,7 @@ export class Tombstones {
    */
   track(id: string, isTombstone: boolean): void {
     this.#records.delete(id);
+    this.#outdated.delete(id);
     for (const outbox of this.#outboxes.values()) outbox.delete(id);
     this.#ageing.delete(id);
     if (isTombstone) this.#ageing.set(id, this.#host.nowMs());
@@ -149,6 +155,7 @@ export class Tombstones {
   sweep(): void {
     const { graceMs, items, isPast } = this.#host;
     const nowMs = this.#host.nowMs();
+    this.#restartSome();
     let looked = 0;
     for (const [id, sinceMs] of this.#ageing) {
       if (sinceMs + graceMs > nowMs || looked === MAX_SWEPT) break;
@@ -193,13 +200,36 @@ export class Tombstones {
   /** Restarts garbage collection of all tombstones. Called when any node restarts, as it may have lost its progress. */
   startOver(): void {
     for (const outbox of this.#outboxes.values()) outbox.clear();
-    for (const [id, { value }] of [...this.#records]) {
-      this.#step(id, { type: 'doubted' });
-      if (value !== 'held') this.#step(id, { type: 'ripened' });
+    for (const [id, { value }] of this.#records) {
+      // A condemned tombstone must take part in the next comparison. While a node is away, all others stay ripe.
+      if (value === 'condemned') this.#restart(id);
+      else this.#outdated.add(id);
+    }
+    this.#restartSome();
+  }
+
+  #restartSome(): void {
+    let left = MAX_SWEPT;
+    for (const id of this.#outdated) {
+      this.#restart(id);
+      left -= 1;
+      if (left === 0) return;
     }
   }
 
+  #restart(id: string): void {
+    const wasRipe = this.#records.get(id)?.value !== 'held';
+    this.#outdated.delete(id);
+    this.#step(id, { type: 'doubted' });
+    if (wasRipe) this.#step(id, { type: 'ripened' });
+  }
+
   #step(id: string, event: EventFromLogic<typeof tombstoneMachine>): void {
+    if (this.#outdated.has(id)) {
+      this.#restart(id);
+      // A node without peers has dropped it at once.
+      if (!this.#records.has(id)) return;
+    }
     const { snapshot, effects } = stepper.step(this.#activate(id), event);
     const { context, value } = snapshot;
     if (snapshot.status === 'done') this.#records.delete(id);
@@ -217,7 +247,7 @@ export class Tombstones {
 
   #activate(id: string): SnapshotFrom<typeof tombstoneMachine> {
     const record = this.#records.get(id);
-    return record === undefined ? this.#fresh : stepper.machine.resolveState(record);
+    return record === undefined ? this.#fresh : stepper.at(SNAPSHOTS[record.value], record.context);
   }
 
   #carryOut(id: string, effect: TombstoneEffect): void {

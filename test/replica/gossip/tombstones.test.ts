@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Content, LinkFields, MessageOf } from '../../../machines/gossip/messages.ts';
+import { Items } from '../../../src/replica/gossip/items.ts';
+import { Tombstones } from '../../../src/replica/gossip/tombstones.ts';
+import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { ReplicaCluster, type Sent } from '../../support/replica-cluster.ts';
 import { TombstoneWatch } from '../../support/tombstone-watch.ts';
 
@@ -204,4 +207,30 @@ describe('a message that a tombstone can be deleted', () => {
   it('is ignored if it names incarnations that the receiver does not know', () => {
     expect(tell(({ view }) => ({ view: view.map((epoch) => epoch + 1) }))).toEqual([]);
   });
+});
+
+it('many tombstones start over in several sweeps, and none keeps an earlier confirmation meanwhile', () => {
+  const ids = Array.from({ length: 5000 }, (_, i) => `id${i}`);
+  const last = ids.at(-1) as string;
+  const steps: ActorStep[] = [];
+  const countRestarts = () => steps.filter(({ event }) => event.type === 'doubted').length;
+  const tombstones = new Tombstones({
+    items: Object.assign(new Items(), { hash: () => 'same' }),
+    graceMs: 0,
+    nowMs: () => 0,
+    isPast: () => true,
+    onDrop() {},
+    onStep: (step) => steps.push(step),
+  });
+  tombstones.setPeers(['n2', 'n3']);
+  tombstones.take(
+    'n2',
+    ids.map((id) => [id, 'same', 'ripe']),
+  );
+  tombstones.startOver();
+  expect(countRestarts()).toBeLessThan(ids.length);
+  tombstones.take('n3', [[last, 'same', 'ripe']]);
+  expect(steps.at(-1)?.snapshot).toMatchObject({ context: { ripe: ['n3'] } });
+  while (tombstones.needsSweep) tombstones.sweep();
+  expect(countRestarts()).toBe(ids.length);
 });
