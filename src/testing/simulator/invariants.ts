@@ -39,6 +39,8 @@ export class Invariants {
   readonly reference: Reference;
   /** For each index, the node that applied it first. */
   readonly #firstBy: string[] = [];
+  /** For each index, the term of that node. It may be later than the entry's own term (paper figure 8). */
+  readonly #committedIn: number[] = [];
   /** Every entry that was ever in a log, by its index: one for each term, with the term before it. */
   readonly #entries = new Map<number, Seen[]>();
   readonly #membership = new MembershipInvariants();
@@ -161,7 +163,7 @@ export class Invariants {
       const has = index <= lastIndex(log) && termAt(log, index) === committed.term;
       // A node may know that an entry is committed before the leader of an earlier term learns that its term is over.
       invariant(
-        has || committed.term > term,
+        has || (this.#committedIn[index - 1] as number) > term,
         'Leader Completeness: a leader has every committed entry',
         () =>
           `${name} leads term ${term} without entry #${index} of term ${committed.term}, which ${this.#firstBy[index - 1]} has applied`,
@@ -225,15 +227,16 @@ export class Invariants {
     }
     for (let index = from + 1; index <= appliedIndex; index += 1) {
       this.checks += 1;
-      this.#checkCommitted(name, index, entryAt(holder, index));
+      this.#checkCommitted(name, context.term, index, entryAt(holder, index));
     }
   }
 
-  #checkCommitted(name: string, index: number, entry: Entry): void {
+  #checkCommitted(name: string, term: number, index: number, entry: Entry): void {
     const committed = this.reference.entryAt(index);
     if (committed === undefined) {
       this.reference.apply(entry);
       this.#firstBy.push(name);
+      this.#committedIn.push(term);
       return;
     }
     invariant(

@@ -70,6 +70,13 @@ describe('the invariants of a simulation', () => {
     expect(() => invariants.check('n3', leader(3, []))).toThrow(/Election Safety.*n1 and n3/);
   });
 
+  it('accept a late winner of an election that lacks an entry which a later term has committed', () => {
+    const invariants = new Invariants();
+    apply(invariants, 'n1', 3, [entry(1, 1), entry(3, 2)]);
+    invariants.check('n2', leader(2, []));
+    expect(() => invariants.check('n3', leader(4, []))).toThrow(/Leader Completeness/);
+  });
+
   it('see two entries at one index and term', () => {
     const invariants = new Invariants();
     invariants.check('n1', follower(1, [entry(1, 1)]));
