@@ -10,7 +10,7 @@ import { createStepper } from '../../../src/runtime/step.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { simulateChart } from '../../support/simulate-chart.ts';
 
 const { guard } = chartActions<RaftContext, RaftEvent, RaftEffect>();
@@ -31,7 +31,8 @@ const BUGS = {
   },
 };
 
-describe.each(Object.entries(BUGS))('if %s', (_bug, guards) => {
+// Both need the same fault, and the first needs more of its phases.
+describe.each(Object.entries(BUGS).slice(0, SOAK ? 2 : 1))('if %s', (_bug, guards) => {
   const stepper = createStepper(raftMachine.provide({ guards }));
 
   it.each([1, ...soakOnly(1000, 2000)])(

@@ -192,7 +192,9 @@ export const GOALS = {
   change: goal('a membership change completes', (cluster) =>
     nodesOf(cluster).some(
       ({ node, context }, _, all) =>
-        node.snapshot.matches({ leader: 'serving' }) && context.membership.voters.length < all.length,
+        node.snapshot.matches({ leader: 'serving' }) &&
+        context.membership.outgoing.length === 0 &&
+        context.membership.voters.length < all.length,
     ),
   ),
 };
