@@ -17,9 +17,6 @@ import { simulateChart } from '../test/support/simulate-chart.ts';
 
 /** Counts the mutants of the Raft chart that `check`, `sim` and the unit tests each find: `npm run mutants -- --raft`. */
 
-/** The mutants that nothing needs to find, each with the reason. */
-const HARMLESS: { readonly [mutant: string]: string } = {};
-
 /** As in `actorum sim --seed 1 --test-count 20`. */
 const SEEDS = Array.from({ length: 20 }, (_, i) => i + 1);
 /** A mutant may never end. A trial that grows this much stops, and has found nothing. */
@@ -144,6 +141,6 @@ function report(rows: readonly (Findings & { readonly mutant: string })[]): numb
     printRow(change || 'all', some.length, ...counts, some.filter(isFound).length);
   }
   const survivors = rows.filter((row) => !isFound(row));
-  for (const { mutant } of survivors) print(`\n${mutant}\n  ${HARMLESS[mutant] ?? 'SURVIVED'}`);
-  return survivors.every(({ mutant }) => mutant in HARMLESS) ? 0 : 1;
+  for (const { mutant } of survivors) print(`SURVIVED: ${mutant}`);
+  return survivors.length === 0 ? 0 : 1;
 }

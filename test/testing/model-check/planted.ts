@@ -23,6 +23,7 @@ import {
 } from '../../../src/testing/model-check/protocols/raft-searches.ts';
 import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
+import { createRaftMutant } from '../../support/raft-mutants.ts';
 
 /** A bug in a protocol, and what a check must say of it. */
 export type PlantedBug = {
@@ -37,10 +38,12 @@ const { effects, guard } = chartActions<RaftContext, RaftEvent, RaftEffect>();
 
 type Parts = Parameters<typeof raftMachine.provide>[0];
 /** One of the searches that `actorum check raft` runs without options. */
-const raft = (title: string, parts: Parts) => () => {
-  const search = RAFT_SEARCHES.find(({ name }) => name === title) as RaftSearch;
-  return createRaftSearch(search, raftMachine.provide(parts) as typeof raftMachine) as Model;
-};
+const raft =
+  (title: string, parts: Parts, chart = raftMachine) =>
+  () => {
+    const search = RAFT_SEARCHES.find(({ name }) => name === title) as RaftSearch;
+    return createRaftSearch(search, chart.provide(parts) as typeof raftMachine) as Model;
+  };
 const withoutOldVoters = (context: RaftContext): RaftContext => ({
   ...context,
   membership: { ...context.membership, outgoing: [] },
@@ -69,6 +72,16 @@ export const PLANTED: readonly PlantedBug[] = [
     }),
     property: /Election Safety/,
     steps: 11,
+  },
+  {
+    name: 'a candidate grants its vote to another one without recording it',
+    model: raft(
+      'a third candidate',
+      {},
+      createRaftMutant('candidate vote.request [mayVoteFor]: without recordVote'),
+    ),
+    property: /records each vote/,
+    steps: 7,
   },
   {
     name: 'a candidate wins with its own vote',

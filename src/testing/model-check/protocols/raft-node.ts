@@ -92,9 +92,18 @@ export class Turn {
     const { term, snapshots } = node.snapshot.context;
     const index = snapshots.checkpointing?.index;
     if (index === node.disk.state.length) this.#handle({ type: 'checkpoint.durable', index });
+    // As for the property Persistence, a search with crashes goes on to show the harm.
+    if (!isSlow) this.#checkVotes();
     if (node.state !== state) note.applied = { term, marks: node.state.map(markOf) };
     const isQuiet = note.leads === null && note.applied === null && note.read.length === 0;
     return { local: node, sent: this.#sent, note: isQuiet ? null : note };
+  }
+
+  #checkVotes(): void {
+    for (const { to, event } of this.#sent) {
+      if (event.type !== 'vote.response' || !event.granted) continue;
+      invariant(this.#node.snapshot.context.votedFor === to, 'a node records each vote that it grants');
+    }
   }
 
   #handle(event: RaftEvent): void {

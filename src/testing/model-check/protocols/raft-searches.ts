@@ -140,6 +140,13 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
     stopped: ['n2', 'n3', 'n5'],
     keepsOutdated: true,
   },
+  {
+    name: 'a read that three nodes confirm',
+    prelude: [N1_LEADS],
+    limits: { nodes: 4, reads: 1 },
+    stopped: ['n4'],
+    goals: [GOALS.read],
+  },
   { name: 'two nodes of four', prelude: [N1_LEADS], limits: { nodes: 4, writes: 1 }, stopped: ['n3', 'n4'] },
   { name: 'rivals among four nodes', limits: { nodes: 4, timeouts: 2 }, replicas: [] },
   {
