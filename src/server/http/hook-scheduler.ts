@@ -6,7 +6,7 @@ import type { AccessAction, Hook, HookResult } from './authorization.ts';
 /** The most concurrent hook calls of one HTTP request. */
 const MAX_CALLS = 16;
 /** The requests that are calling the hook share this many concurrent calls equally. Each gets at least one. */
-const SHARED_CALLS = 256;
+const SHARED_CALLS = 128;
 /** After about this many calls, all running calls of a request yield. A hook without I/O would hold the thread. */
 const CALLS_PER_TURN = 256;
 

@@ -22,6 +22,8 @@ export type Selection = {
 
 /** The number of actors to fetch at a time when filters or the `authorize` hook have left a page incomplete. */
 const SCAN_PAGE_SIZE = 1000;
+/** Under a hook, small pages make a list read the store only as fast as it gets its share of hook calls. */
+const HOOKED_PAGE_SIZE = 64;
 /** The page sizes of the trial queries that find the most selective of several `where` conditions. */
 const PROBE_SIZES = [100, 1000];
 const WHERE = 'where.';
@@ -113,7 +115,9 @@ async function* scan(selection: Selection, options: ListOptions): AsyncGenerator
   // With `olderThan`, a cursor must have the form `TIME/ID`. A `where` lookup is sorted by id, so add a dummy time.
   const agePrefix = where !== undefined && Number.isFinite(beforeMs) ? `${timeField(0)}/` : '';
   let after = options.after?.slice(agePrefix.length) ?? null;
-  for (let { limit } = options; ; limit = SCAN_PAGE_SIZE) {
+  const maxLimit = caller.ask === null ? Number.POSITIVE_INFINITY : HOOKED_PAGE_SIZE;
+  for (let wanted = options.limit; ; wanted = SCAN_PAGE_SIZE) {
+    const limit = Math.min(wanted, maxLimit);
     const page = await caller.actors.list(type, filter, { ...options, after, limit }, seen);
     const shown = await Promise.all(page.items.filter(matches).map((one) => showListed(caller, type, one)));
     // Filter again, because the `authorize` hook may have hidden a field that a condition needs.
