@@ -118,6 +118,16 @@ it('the history has each recent state and change, within its limit, and the same
   fc.assert(property);
 });
 
+it('a deletion that exceeds the whole history leaves no value behind', () => {
+  const state = new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+  const value = 'x'.repeat(2 * INLINE_BYTES);
+  apply(state, transactionOf(...Array.from({ length: 30 }, (_, i) => put(`k${i}`, value))));
+  apply(state, transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
+  expect([state.keys.revision, state.keys.history.floor]).toEqual([2, 2]);
+  apply(state, { type: 'compact', revision: 'all' });
+  expect(['kv/', 'content/', 'span/'].flatMap((prefix) => [...state.items.scan(prefix)])).toEqual([]);
+});
+
 it('a transaction whose result would not fit into a message changes nothing', () => {
   const state = new ReplicatedState();
   const reads = Array<Step>(5).fill({ type: 'get', range: ALL, returns: 'values' });

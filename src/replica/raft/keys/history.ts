@@ -146,9 +146,11 @@ export class KeyHistory {
   /** Adds a change, and trims the oldest ones if the history is full. */
   record(revision: number, key: Bytes, replaced: KeyItem | undefined, growth: number): void {
     const content = contentOf(replaced);
-    if (this.#limitBytes === 0) {
+    // Once a revision has overflowed the whole history, no reader can use its further changes.
+    if (this.#limitBytes === 0 || revision <= this.#floor) {
       if (content !== undefined) this.#items.set(CONTENTS + content, undefined);
-      return this.clear(revision);
+      if (revision > this.#floor) this.clear(revision);
+      return;
     }
     const block = this.#openBlock();
     const bytes = CHANGE_BYTES + key.length + sizeOf(replaced);

@@ -22,6 +22,8 @@ export class KeySpans {
   readonly #items: StateItems;
   readonly #maxKeys: number;
   readonly #overfull = new Set<Bytes>();
+  /** The spans that `isolate` stores at its end, once for all their keys. */
+  readonly #unstored = new Set<Bytes>();
 
   /** Loads the spans that `items` contain. */
   constructor(items: StateItems, maxKeys: number) {
@@ -45,6 +47,8 @@ export class KeySpans {
     this.#held = this.#counts.clone();
     yield* work;
     this.#held = null;
+    for (const start of this.#unstored) this.#set(start, this.#counts.get(start) ?? 0);
+    this.#unstored.clear();
   }
 
   /** Counts a key that was created or deleted. A span that has become small joins the one before it. */
@@ -77,7 +81,8 @@ export class KeySpans {
 
   #set(start: Bytes, count: number): void {
     this.#remember(start, count);
-    this.#items.set(SPANS + start, count === 0 ? undefined : ([0, count] satisfies SpanItem));
+    if (this.#held !== null) this.#unstored.add(start);
+    else this.#items.set(SPANS + start, count === 0 ? undefined : ([0, count] satisfies SpanItem));
   }
 
   #remember(start: Bytes, count: number): void {
