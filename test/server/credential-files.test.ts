@@ -102,6 +102,20 @@ describe.runIf(isInstalled('openssl'))('with certificates', () => {
     );
   });
 
+  it('a node accepts the host name of its renewed certificate, and no longer the old one', async () => {
+    const issue = createAuthority();
+    const tls = writeFiles(issue('n1', undefined, { host: 'old.example' }));
+    const { url, reload } = await startGuardedNode({ tls });
+    const listAt = (host: string) => call(`${url}/kv`, { headers: { host }, rejectUnauthorized: false });
+    expect(await listAt('old.example')).toContain('"items"');
+    const renewed = issue('n1', undefined, { host: 'new.example' });
+    writeFileSync(tls.cert, renewed.cert);
+    writeFileSync(tls.key, renewed.key);
+    await reload();
+    expect(await listAt('old.example')).toContain('is not allowed');
+    expect(await listAt('new.example')).toContain('"items"');
+  });
+
   it('each port trusts an intermediate CA without its siblings, until it is replaced', async () => {
     const root = createAuthority('company');
     const issue = (name: string) => {

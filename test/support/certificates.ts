@@ -6,7 +6,8 @@ import { join } from 'node:path';
 /** The texts of PEM files, as `actorum serve` takes them. */
 export type Certificate = { readonly cert: string; readonly key: string; readonly ca: string };
 
-type Validity = { readonly seconds?: number };
+/** For how long, and for which host name, a certificate is valid. */
+type Validity = { readonly seconds?: number; readonly host?: string };
 
 export type Authority = {
   /** Creates a certificate for this machine. @param usage its extended key usage */
@@ -57,9 +58,13 @@ export function createAuthority(title = 'ca', parent?: Authority): Authority {
     for (const name of names) runCa('-revoke', `${name}.crt`);
     return runCa('-gencrl', '-crldays', '30');
   };
-  const issue = (name: string, usage = 'serverAuth,clientAuth', { seconds = 29 * 86_400 }: Validity = {}) => {
+  const issue = (
+    name: string,
+    usage = 'serverAuth,clientAuth',
+    { seconds = 29 * 86_400, host = 'localhost' }: Validity = {},
+  ) => {
     const extensions = [
-      'subjectAltName=DNS:localhost,IP:127.0.0.1',
+      `subjectAltName=DNS:${host},IP:127.0.0.1`,
       `extendedKeyUsage=${usage}`,
       'basicConstraints=critical,CA:FALSE',
     ].flatMap((extension) => ['-addext', extension]);

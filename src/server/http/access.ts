@@ -107,7 +107,10 @@ export function createOriginCheck({
   const hasTokens = credentials.current.tokens !== null;
   const parseCertificate = () => credentials.current.tls && new X509Certificate(credentials.current.tls.cert);
   let x509 = parseCertificate();
+  /** Caches the last accepted `Host` header, because nearly all requests send the same one. */
+  let accepted: string | undefined;
   credentials.changes.subscribe(() => {
+    accepted = undefined;
     x509 = parseCertificate();
   });
   const isOwn = (name: string) =>
@@ -118,8 +121,6 @@ export function createOriginCheck({
     isIP(name) !== 0 ||
     name.endsWith('.localhost') ||
     x509?.checkHost(name) !== undefined;
-  /** Caches the last accepted `Host` header, because nearly all requests send the same one. */
-  let accepted: string | undefined;
   return ({ headers, method }, reply) => {
     const { host = '', origin } = headers;
     if (origin === undefined && host === accepted) return false;
