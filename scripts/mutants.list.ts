@@ -534,6 +534,69 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'fails every comparison of its value',
   },
+  // A read sees the earlier writes of its transaction.
+  {
+    name: 'a count omits the writes of its transaction',
+    file: 'src/replica/raft/keys/transaction.ts',
+    search: 'if (revision !== undefined) return count;',
+    replace: 'if (revision === undefined) return count;',
+    test: 'test/server/routes/transactions.test.ts',
+    title: 'count their own writes',
+  },
+  // A stream never resumes in the middle of a revision.
+  {
+    name: 'each part of a large revision ends with an id',
+    file: 'src/server/http/key-streams.ts',
+    search: 'next === undefined ? continues : next.revision === revision',
+    replace: 'next?.revision === revision',
+    test: 'test/server/routes/transactions.test.ts',
+    title: 'a watch of a large deletion',
+  },
+  // The pages of a list show each key once.
+  {
+    name: 'a page repeats the key that equals the prefix',
+    file: 'src/server/routes/key-routes.ts',
+    search: 'after < prefix ? prefix',
+    replace: 'after <= prefix ? prefix',
+    test: 'test/server/routes/keys.test.ts',
+    title: 'a key that equals the prefix',
+  },
+  // A lease that is not renewed ends.
+  {
+    name: 'a leader skips the leases that it took in an earlier term',
+    file: 'src/replica/raft/keys/leases.ts',
+    search: '    this.clock.start(term, monotonicMs);\n    this.#nextDue = DUE;',
+    replace: '    this.clock.start(term, monotonicMs);',
+    test: 'test/stores/raft/lease-timer.test.ts',
+    title: 'a leader that is elected again',
+  },
+  // Only its owner can use a lease.
+  {
+    name: 'a client without a name can use any lease',
+    file: 'src/server/routes/lease-routes.ts',
+    search: 'owner !== undefined && owner !== user',
+    replace: 'owner !== undefined && user !== undefined && owner !== user',
+    test: 'test/server/http/tenants.test.ts',
+    title: 'allows without a name',
+  },
+  // A mistake in the result of the hook grants nothing.
+  {
+    name: 'a misspelled limit beside a user grants full access',
+    file: 'src/server/http/authorization.ts',
+    search: ' && Object.keys(limited).length === 0',
+    replace: '',
+    test: 'test/server/http/authorization.test.ts',
+    title: 'names a user and misspells a limit',
+  },
+  // The host check follows the current certificate.
+  {
+    name: 'the host check keeps the names of the first certificate',
+    file: 'src/server/http/access.ts',
+    search: '  x509 = parseCertificate();',
+    replace: '',
+    test: 'test/server/credential-files.test.ts',
+    title: 'the host name of its renewed certificate',
+  },
   // Results that share a save have the same effects as results that do not.
   {
     name: 'a shared save holds back events for callbacks',

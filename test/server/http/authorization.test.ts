@@ -455,6 +455,8 @@ it.each<[string, Authorize, number]>([
   ['returns nothing', () => undefined, 403],
   ['returns a text', () => 'no' as never, 403],
   ['misspells a limit', () => ({ hide: ['card'] }) as never, 500],
+  ['names a user and misspells a limit', () => ({ user: 'ann', hide: ['card'] }), 500],
+  ['names a user and has an undefined limit', () => ({ user: 'ann', context: undefined }), 500],
   ['throws', () => Promise.reject(new Error(SECRET)), 500],
 ])('refuses a request when the hook %s', async (_, given, status) => {
   hook = given;

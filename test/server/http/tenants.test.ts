@@ -136,6 +136,17 @@ describe.skipIf(onPostgres())('a lease', () => {
     }
   });
 
+  it('of a user is refused to a client that the hook allows without a name', async () => {
+    const { ask } = await startGuardedNode({
+      authorize: (request) => tokenOf(request).length === 0 || byName(request),
+    });
+    const { id } = (await ask('ann', ...GRANT)).body;
+    expect(await ask(null, `DELETE /leases/${id}`)).toMatchObject({
+      status: 403,
+      body: { text: `the lease ${id} belongs to another user` },
+    });
+  });
+
   it('keeps its id secret if the hook names no user', async () => {
     const { ask } = await startGuardedNode({ authorize: () => true });
     const { id } = (await ask('ann', ...GRANT)).body;

@@ -156,6 +156,12 @@ describe('/kv', () => {
     });
   });
 
+  it('continues a list after a key that equals the prefix', async () => {
+    for (const key of ['team', 'team/a']) await ask('PUT', `/kv/${key}`, 1);
+    const { next } = (await ask('GET', '/kv?prefix=team&limit=1')).body;
+    expect((await ask('GET', `/kv?prefix=team&after=${next}`)).body.items).toMatchObject([{ key: 'team/a' }]);
+  });
+
   it('ends a page early when its values are large', async () => {
     for (let count = 0; count < 7; count += 1) server.node.write(`large/${count}`, 'x'.repeat(1_000_000));
     const { body } = await ask('GET', '/kv?prefix=large/');

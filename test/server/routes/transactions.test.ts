@@ -53,6 +53,15 @@ describe('transactions', () => {
     expect(await client.transaction(move)).toMatchObject({ succeeded: false, results: [{ items: [] }] });
   });
 
+  it('count their own writes in a read that has a limit', async () => {
+    const { client } = await start();
+    await client.put('a', 1);
+    const { results } = await client.transaction({
+      success: [{ type: 'delete', key: 'a' }, put('b'), put('c'), { type: 'get', prefix: '', limit: 1 }],
+    });
+    expect(results.at(-1)).toMatchObject({ items: [{ key: 'b' }], count: 2 });
+  });
+
   it('name what is malformed, and change nothing', async () => {
     const { ask, node } = await start();
     const bodies: [unknown, string][] = [
@@ -158,6 +167,18 @@ describe('lists and watches', () => {
     );
     for (const [i, { cursor }] of entries.entries())
       expect(await first(8 - i, client.watch(target, { since: cursor }))).toEqual(entries.slice(i + 1));
+  });
+
+  it('a watch of a large deletion has one cursor for each key, and continues in the middle', async () => {
+    const { client, node } = await start();
+    const target = { prefix: 'jobs/' };
+    for (let i = 0; i < 300; i += 1) node.write(`jobs/${i}`, i);
+    const { index } = await client.deletePrefix('jobs/');
+    const entries = await first(300, client.watch(target, { since: index - 1 }));
+    expect(new Set(entries.map(({ cursor }) => cursor)).size).toBe(300);
+    expect(await first(20, client.watch(target, { since: entries[279]?.cursor }))).toEqual(
+      entries.slice(280),
+    );
   });
 });
 

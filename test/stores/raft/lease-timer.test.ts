@@ -12,7 +12,7 @@ function startLeader(count = 1) {
   const state = new ReplicatedState();
   const { leases } = state.keys;
   const context = { leader: 'n1', term: 1, settings: { id: 'n1' } };
-  const uncommitted: (() => void)[] = [];
+  const uncommitted: ((isStamped: boolean) => void)[] = [];
   const timers: (() => void)[] = [];
   const limits = { deletionLimit: Number.MAX_SAFE_INTEGER };
   let nowMs = 0;
@@ -29,7 +29,7 @@ function startLeader(count = 1) {
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
     (op, done) => {
       const stamped = { ...stamp(op), ...limits };
-      uncommitted.push(() => apply(stamped).map(done));
+      uncommitted.push((isStamped) => apply(isStamped ? stamped : op).map(done));
     },
   );
   /** Lets time pass, and returns the number of leases. */
@@ -37,13 +37,15 @@ function startLeader(count = 1) {
     for (const endMs = nowMs + ms; nowMs < endMs; ) {
       nowMs += stepMs;
       timers.pop()?.();
-      if (commits) for (const commit of uncommitted.splice(0)) commit();
+      if (commits) for (const commit of uncommitted.splice(0)) commit(true);
     }
     return leases.count;
   };
   const elect = () => {
     context.term += 1;
     apply(null);
+    // A new leader appends the open proposals before its clock runs.
+    for (const commit of uncommitted.splice(0)) commit(false);
   };
   const grant = (id: string, ttlMs: number) => apply(stamp({ type: 'lease', action: 'grant', id, ttlMs }));
   for (let id = 1; id <= count; id += 1) grant(String(id), 5000);
@@ -64,6 +66,14 @@ it('a lease ends, and not early, although the leader changes every 300 ms', () =
   for (; pass(300) === 1 && lastedMs < 60_000; lastedMs += 300) elect();
   expect(lastedMs).toBeGreaterThan(5000);
   expect(lastedMs).toBeLessThan(10_000);
+});
+
+it('a leader that is elected again repeats an expiry that has lost its time in the election', () => {
+  const { elect, pass } = startLeader();
+  pass(5000);
+  pass(100, { commits: false });
+  elect();
+  expect([pass(0), pass(1000)]).toEqual([1, 0]);
 });
 
 it('a short lease ends before a longer one that was granted earlier', () => {
