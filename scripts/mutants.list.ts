@@ -520,8 +520,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a waiter takes the lock when its predecessor gives up',
     file: 'src/client/lock.ts',
-    search: 'await queue.awaitDeletion(',
-    replace: 'return queue.awaitDeletion(',
+    search: 'await queue.awaitDeparture(',
+    replace: 'return queue.awaitDeparture(',
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'the third client keeps waiting',
   },

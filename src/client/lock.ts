@@ -1,11 +1,24 @@
-import { filter, firstValueFrom, takeUntil } from 'rxjs';
-import { aborts } from './abort.ts';
+import {
+  catchError,
+  concatMap,
+  EMPTY,
+  filter,
+  firstValueFrom,
+  map,
+  merge,
+  repeat,
+  takeUntil,
+  timer,
+} from 'rxjs';
+import { abortable, aborts } from './abort.ts';
 import type { Connection } from './connection.ts';
 import { KeyWatch } from './key-watch.ts';
 import { Lease } from './lease.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
 import type { CallOptions } from './perform.ts';
+import { getEntry } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
-import { type Comparison, transact } from './transaction.ts';
+import { type Comparison, type StoredEntry, transact } from './transaction.ts';
 import { AT_ONCE } from './watch.ts';
 
 export type LockOptions = {
@@ -46,24 +59,25 @@ export async function acquire(
   try {
     const put = { type: 'put', key, value: null, lease: lease.id } as const;
     const { index: token } = await transact(connection, { success: [put] }, { signal });
-    const isHeld = { key, created: token };
+    // A write may detach the key from its lease, after which other clients take it for data.
+    const isHeld = { key, index: token };
     const query = { compare: [isHeld], success: [{ type: 'get', prefix }] } as const;
-    await awaitTurn(prefix, token, {
+    await awaitTurn(token, {
       async list() {
         const { succeeded, results } = await transact(connection, query, {
           signal,
           consistency: 'linearizable',
         });
         if (!succeeded || lease.signal.aborted) throw lostPlace(name);
-        return results[0]?.items ?? [];
+        return results[0]?.items?.filter((entry) => isContender(prefix, entry)) ?? [];
       },
-      async awaitDeletion(predecessor) {
-        await awaitDeletion(connection, predecessor, lease.signal, signal);
+      async awaitDeparture(predecessor: StoredEntry<unknown>) {
+        await awaitChange(connection, predecessor, lease, signal);
         if (signal?.aborted) throw abortedWait(name, signal);
       },
     });
-    // Another client may delete the key. If the watch fails, the next renewal still notices the end of the lease.
-    awaitDeletion(connection, key, lease.signal).then(
+    // Another client may change the key. If the watch fails, the next renewal still notices the end of the lease.
+    awaitChange(connection, isHeld, lease).then(
       () => (lease.signal.aborted ? undefined : giveUp()),
       () => {},
     );
@@ -74,37 +88,54 @@ export async function acquire(
   }
 }
 
+/** A contender's key is named after its lease. Other keys with the prefix are data, or belong to a lock with a longer name. */
+function isContender(prefix: string, { key, lease }: StoredEntry<unknown>): boolean {
+  const suffix = key.slice(prefix.length);
+  if (lease === 'hidden') return /^-?[\da-f]{1,16}$/.test(suffix);
+  return lease !== null && suffix === BigInt(lease).toString(16);
+}
+
 /** The keys of a lock, as one waiting client reaches them. The simulator has its own transport. */
-type LockQueue = {
+type LockQueue<Key> = {
   /** Reads the keys linearizably. Throws if the client's own key is gone. */
-  list(): Promise<readonly { readonly key: string; readonly created: number }[]>;
-  awaitDeletion(key: string): Promise<void>;
+  list(): Promise<readonly Key[]>;
+  /** Resolves when this key may have left the queue. */
+  awaitDeparture(key: Key): Promise<void>;
 };
 
 /** Resolves when no key of the lock is older than `token`. A predecessor may give up, so its deletion is not enough. */
-export async function awaitTurn(prefix: string, token: number, queue: LockQueue): Promise<void> {
+export async function awaitTurn<Key extends { readonly created: number }>(
+  token: number,
+  queue: LockQueue<Key>,
+): Promise<void> {
   for (;;) {
-    // A further slash belongs to a lock with a longer name.
-    const ahead = (await queue.list()).filter(
-      ({ key, created }) => created < token && !key.includes('/', prefix.length),
-    );
+    const ahead = (await queue.list()).filter(({ created }) => created < token);
     const [predecessor] = ahead.sort((a, b) => b.created - a.created);
     if (predecessor === undefined) return;
-    await queue.awaitDeletion(predecessor.key);
+    await queue.awaitDeparture(predecessor);
   }
 }
 
-/** Resolves when the key does not exist, or one of the signals is aborted. */
-function awaitDeletion(
+/** Resolves when the key is deleted or written after `index`, the lease ends, or the signal is aborted. */
+function awaitChange(
   connection: Connection,
-  key: string,
-  ...signals: (AbortSignal | undefined)[]
+  { key, index }: { readonly key: string; readonly index: number },
+  lease: Lease,
+  signal?: AbortSignal,
 ): Promise<unknown> {
-  const deletions = new KeyWatch(connection, key, AT_ONCE).mirror().pipe(
-    filter((event) => 'key' in event && event.value === undefined),
-    takeUntil(aborts(...signals)),
+  // A watch takes 45 seconds to notice a silent node. Reads go to the node that renews the lease.
+  const read = abortable((signal) => getEntry(connection, key, { signal, consistency: 'linearizable' }));
+  const polls = timer(Math.min(lease.ttlMs / 2, LONGEST_DEADLINE_MS)).pipe(
+    concatMap(() => read),
+    map(({ entry }) => entry),
+    catchError(() => EMPTY),
+    repeat(),
   );
-  return firstValueFrom(deletions, { defaultValue: null });
+  const changes = merge(new KeyWatch(connection, key, AT_ONCE).mirror(), polls).pipe(
+    filter((event) => 'key' in event && (event.value === undefined || event.index !== index)),
+    takeUntil(aborts(lease.signal, signal)),
+  );
+  return firstValueFrom(changes, { defaultValue: null });
 }
 
 function lostPlace(name: string): RequestFailed {

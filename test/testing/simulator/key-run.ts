@@ -262,11 +262,11 @@ export class KeyRun extends LogRun {
       if (!result.succeeded || !this.#isActive) throw new GaveUp();
       return itemsOf(result, 0);
     };
-    const awaitDeletion = async (key: string) => {
+    const awaitDeparture = async ({ key }: { readonly key: string; readonly created: number }) => {
       do await this.#sleep(300);
       while ((await list()).some((item) => item.key === key));
     };
-    await awaitTurn('lock/', token, { list, awaitDeletion });
+    await awaitTurn(token, { list, awaitDeparture });
     lease.lock = { token, askedMs, grantedMs: this.schedule.nowMs };
   }
 
