@@ -425,7 +425,7 @@ export const OPERATIONS: Operations = {
           state: TEXT,
           versions: listOf(fields({ value: ANY }, { index: INDEX, ts: NUMBER, vector: OBJECT })),
         },
-        { context: TEXT },
+        { context: TEXT, lease: TEXT },
       ),
     },
   ],

@@ -50,7 +50,7 @@ import {
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
-import { admitLease } from './lease-routes.ts';
+import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { deletePrefix } from './transaction-routes.ts';
@@ -121,15 +121,19 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
     DELETE: (request, reply) => deletePrefix(routes, node, request, reply),
   });
 
-  addRegisterRoute(routes, (key) => describeRegister(node, key));
+  addRegisterRoute(routes, (key, isChecked) => describeRegister(node, key, isChecked));
 }
 
-async function describeRegister(node: ServedNode, key: string): Promise<Register> {
-  const { outcome } = await node.request({ type: 'read', key }, key.length + ENVELOPE_BYTES);
-  if (outcome.type !== 'read_ok') throw failure(outcome);
-  const { value, written } = outcome;
-  if (written === undefined) return { chart: 'linear-register', state: 'absent', versions: [] };
-  return { chart: 'linear-register', state: 'present', versions: [{ value, index: written }] };
+async function describeRegister(node: ServedNode, key: string, isChecked: boolean): Promise<Register> {
+  await awaitReadable(node, null);
+  const [found] = node.keys.scan(rangeOfKey(textToBytes(key)));
+  if (found === undefined) return { chart: 'linear-register', state: 'absent', versions: [] };
+  return {
+    chart: 'linear-register',
+    state: 'present',
+    versions: [{ value: viewOf(found), index: found.written }],
+    ...(found.lease !== null && { lease: discloseLease(node, found.lease, isChecked) }),
+  };
 }
 
 async function read(

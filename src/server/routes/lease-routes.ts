@@ -94,6 +94,11 @@ export async function admitLease(node: ServedNode, ask: Ask | null, id: string):
     throw new HttpError(403, ERROR.abort, `the lease ${id} belongs to another user`);
 }
 
+/** Returns the id of a key's lease as its reader may see it. Under a hook, the id alone protects a lease without an owner. */
+export function discloseLease(node: ServedNode, id: string, isChecked: boolean): string {
+  return isChecked && node.keys.leases.findOwner(id) === undefined ? 'hidden' : id;
+}
+
 function parseTtl(request: FastifyRequest): number {
   const body = parseJsonBody(request);
   if (!isFields(body) || Object.keys(body).join() !== 'ttlMs')

@@ -21,18 +21,24 @@ export type Register = {
    * values in `versions`.
    */
   readonly context?: string;
+  /** The id of the key's lease, if it has one. Under a hook, it is `hidden` for a lease without an owner. */
+  readonly lease?: string;
 };
 
 const PREFIX = '/registers/';
 
 /** Adds `GET /registers/{key}`, which requires the same rights as reading the key. */
-export function addRegisterRoute(routes: RouteContext, describe: (key: string) => Promise<Register>): void {
+export function addRegisterRoute(
+  routes: RouteContext,
+  describe: (key: string, isChecked: boolean) => Promise<Register>,
+): void {
   addClientResource(routes, `${PREFIX}*`, {
     GET: async (request) => {
       const key = parseKey(request, PREFIX);
       parseQuery(request, []);
-      await routes.bindHook(request)?.({ action: 'kv.read', key });
-      return describe(key);
+      const ask = routes.bindHook(request);
+      await ask?.({ action: 'kv.read', key });
+      return describe(key, ask !== null);
     },
   });
 }

@@ -41,7 +41,7 @@ import {
 } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
-import { admitLease } from './lease-routes.ts';
+import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
 /** `POST /txn`, and the deletion of a prefix, which is a transaction of one step. */
@@ -92,10 +92,8 @@ export function addTransactionRoute(routes: RouteContext, node: ServedNode): voi
     parseQuery(request, []);
     const { result, index } = await run(routes, node, parseTransaction(request), request);
     reply.header('actorum-index', index);
-    // Under a hook, only the secrecy of its id protects a lease without an owner.
     const isChecked = routes.bindHook(request) !== null;
-    const showLease = (id: string) =>
-      isChecked && node.keys.leases.findOwner(id) === undefined ? 'hidden' : id;
+    const showLease = (id: string) => discloseLease(node, id, isChecked);
     return { ...formatResult(result, showLease), index };
   };
   addClientResource(routes, '/txn', { POST }, { POST: 'read' });

@@ -65,4 +65,5 @@ export type Register = {
     | { readonly vector: { readonly [actor: string]: number } }
   ))[];
   readonly context?: string;
+  readonly lease?: string;
 };

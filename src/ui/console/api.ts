@@ -82,7 +82,7 @@ export function change<T>(method: string, path: string, body?: unknown, ifIndex?
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 
-/** Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. */
+/** Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease. */
 export function changeKey(
   method: 'PUT' | 'DELETE',
   key: string,
@@ -95,7 +95,8 @@ export function changeKey(
   else if (version !== undefined && 'index' in version) headers['if-match'] = `"${version.index}"`;
   else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
   const content = value === undefined ? {} : { body: JSON.stringify(value) };
-  return request(`kv/${encoded(key)}`, { method, headers, ...content }).finally(() => changes.next());
+  const query = method === 'PUT' && seen.lease !== undefined ? `?lease=${seen.lease}` : '';
+  return request(`kv/${encoded(key)}${query}`, { method, headers, ...content }).finally(() => changes.next());
 }
 
 /** @throws Refused for an id that a browser would remove from the path */

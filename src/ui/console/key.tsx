@@ -6,16 +6,19 @@ import { drawingOf } from '../inspect/page/charts.ts';
 import { tint } from '../inspect/page/labels.ts';
 import type { Register } from './answers.ts';
 import { changeKey, useAction, useAnswer } from './api.ts';
-import { timeText } from './clock.ts';
+import { spanText, timeText } from './clock.ts';
 import { JsonForm } from './forms.tsx';
+import { KeyLink } from './keys.tsx';
 import { Problem, Sheet } from './parts.tsx';
 import { encoded } from './places.ts';
 
 const SHOWN_CHARACTERS = 2000;
+const SHOWN_KEYS = 20;
 
+type Lease = { readonly ttlMs: number; readonly remainingMs: number; readonly keys: readonly string[] };
 type KeyProps = { readonly name: string; readonly register: Register };
 
-/** One key: the chart of its register, its versions, and the ways to replace them. */
+/** One key: the chart of its register, its versions, its lease, and the ways to change it. */
 export function KeyScreen({ name }: { readonly name: string }) {
   const { value: register, error } = useAnswer<Register>(`registers/${encoded(name)}`);
   const action = useAction();
@@ -44,10 +47,25 @@ export function KeyScreen({ name }: { readonly name: string }) {
       <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
       {register ? (
         <div class="columns register">
-          <RegisterChart register={register} />
+          <div class="charts">
+            <LitChart chart={register.chart} state={register.state} />
+            {register.lease ? <LitChart chart="lease" state="granted" /> : null}
+          </div>
           <div>
             <Versions name={name} register={register} />
-            <Editor name={name} register={register} />
+            {register.lease === 'hidden' ? (
+              <Sheet title="Lease" name="lease">
+                <p class="empty">
+                  The authorize hook hides this key's lease. A write would detach the key, so it is read-only
+                  here.
+                </p>
+              </Sheet>
+            ) : (
+              <>
+                {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
+                <Editor name={name} register={register} />
+              </>
+            )}
           </div>
         </div>
       ) : null}
@@ -55,13 +73,45 @@ export function KeyScreen({ name }: { readonly name: string }) {
   );
 }
 
-function RegisterChart({ register: { chart, state } }: Pick<KeyProps, 'register'>) {
+function LitChart({ chart, state }: { readonly chart: string; readonly state: string }) {
   const [zoom, setZoom] = useState(1);
   const svg = drawingOf(chart, undefined)?.svg ?? '';
   const lit = { chart, state, from: {}, event: '' };
   return (
     <Sheet title={chart} name="lit" tools={<Zoom zoom={zoom} setZoom={setZoom} />}>
       <Drawing svg={svg} actor={lit} zoom={zoom} height={640} scales={[0.65, 1.15]} />
+    </Sheet>
+  );
+}
+
+function LeaseDetails({ name, id }: { readonly name: string; readonly id: string }) {
+  const { value: lease, error } = useAnswer<Lease>(`leases/${id}`);
+  const others = lease?.keys.filter((key) => key !== name) ?? [];
+  return (
+    <Sheet title="Lease" name="lease" tools={<code>{id}</code>}>
+      <Problem text={error?.status === 0 ? undefined : error?.message} />
+      {lease ? (
+        <div class="details">
+          <progress max={lease.ttlMs} value={lease.remainingMs} aria-label="remaining time" />
+          <p>
+            Expires in <b>{spanText(lease.remainingMs)}</b> unless it is renewed. Its TTL is{' '}
+            {spanText(lease.ttlMs)}. A write here keeps the key attached.
+          </p>
+          <p class="quiet">
+            {others.length === 0 ? 'It has no other keys.' : `It has ${counted(others.length, 'other key')}:`}
+          </p>
+          <ul hidden={others.length === 0}>
+            {others.slice(0, SHOWN_KEYS).map((key) => (
+              <li key={key}>
+                <KeyLink name={key} />
+              </li>
+            ))}
+            {others.length > SHOWN_KEYS ? (
+              <li class="quiet">and {formatNumber(others.length - SHOWN_KEYS)} more</li>
+            ) : null}
+          </ul>
+        </div>
+      ) : null}
     </Sheet>
   );
 }

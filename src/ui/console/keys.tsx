@@ -71,11 +71,7 @@ function Row({ item: { key, value = null, values = [value] } }: { readonly item:
   return (
     <tr>
       <td>
-        {/\p{Surrogate}/u.test(key) ? (
-          <span title="This key is not UTF-8">{encodeParameter(key)}</span>
-        ) : (
-          <a href={keyLink(key)}>{key}</a>
-        )}
+        <KeyLink name={key} />
       </td>
       <td>
         {values.length > 1 ? (
@@ -88,4 +84,9 @@ function Row({ item: { key, value = null, values = [value] } }: { readonly item:
       </td>
     </tr>
   );
+}
+
+export function KeyLink({ name }: { readonly name: string }) {
+  if (/\p{Surrogate}/u.test(name)) return <span title="This key is not UTF-8">{encodeParameter(name)}</span>;
+  return <a href={keyLink(name)}>{name}</a>;
 }

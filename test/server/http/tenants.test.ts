@@ -155,6 +155,7 @@ describe.skipIf(onPostgres())('a lease', () => {
     await ask('ann', `PUT /kv/online?lease=${id}`, true);
     const { results } = (await ask('bob', 'POST /txn', { success: [{ type: 'get', key: 'online' }] })).body;
     expect(results[0].items).toMatchObject([{ lease: 'hidden' }]);
+    expect((await ask('bob', 'GET /registers/online')).body.lease).toBe('hidden');
   });
 });
 

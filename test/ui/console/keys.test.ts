@@ -80,6 +80,20 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await lights('linear-register.absent');
   });
 
+  it("shows a key's lease, and a write keeps it", async () => {
+    const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
+    const lease = await cluster.lease({ ttlMs: 7_200_000, keepAlive: false });
+    for (const key of [KEY, 'other']) await cluster.put(key, 'rice', { lease: lease.id });
+    await lights('lease.granted');
+    await shows('.lease', 'Expires in 2 h');
+    expect(await page.locator('.lease a').allInnerTexts()).toEqual(['other']);
+    await page.getByLabel('value').fill('"tea"');
+    await press('Write');
+    await shows('.versions pre', '"tea"');
+    await lease.revoke();
+    await lights('linear-register.absent');
+  });
+
   it('lists a key that is not UTF-8 by its bytes', async () => {
     const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
     await cluster.transaction({ success: [{ type: 'put', key: 'raw\udcff', value: 1 }] });
