@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { isInstalled } from '../test/support/programs.ts';
+import { move } from './interop/etcd-move.ts';
 import { etcdctl } from './interop/etcdctl.ts';
 import { kubernetes } from './interop/kubernetes.ts';
 import { opentelemetry, sentry } from './interop/monitoring.ts';
@@ -21,6 +22,7 @@ const RECIPES: Record<string, Recipe> = {
   etcdctl,
   patroni,
   kubernetes,
+  move,
   next,
   vite,
   servers,

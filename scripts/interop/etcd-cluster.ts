@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
 import { askPlainly } from '../../test/server/plain-request.ts';
 import { etcdOptions, planMembers } from '../../test/support/etcd.ts';
+import { freePorts } from '../../test/support/ports.ts';
 import { eventually, type Workspace } from './workspace.ts';
 
 /** Starts three nodes of `actorum serve --etcd`, or with `--control` three of etcd. */
-export async function startCluster(workspace: Workspace) {
-  const { isControl } = workspace.settings;
+export async function startCluster(workspace: Workspace, isControl = workspace.settings.isControl) {
+  const httpPorts = await freePorts(3);
   const members = await planMembers(3);
   const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
-  let running = members.map((member) => {
+  let running = members.map((member, i) => {
     const { name, http } = member;
     const program = isControl
       ? workspace.start('etcd', etcdOptions(member, members, name))
@@ -17,13 +18,17 @@ export async function startCluster(workspace: Workspace) {
           `--id=${name}`,
           `--cluster=${cluster}`,
           `--etcd=${http}`,
-          '--http=127.0.0.1:0',
+          `--http=127.0.0.1:${httpPorts[i]}`,
         ]);
-    return { http, program };
+    return { http, program, url: `http://127.0.0.1:${httpPorts[i]}` };
   });
   for (const { http } of running) await eventually(() => post(http, 'kv/range', { key: btoa('any') }));
+  const readStatuses = () => Promise.all(running.map(({ http }) => post(http, 'maintenance/status', {})));
   return {
     addresses: members.map(({ http }) => http),
+    /** Returns the HTTP API of a running node. */
+    findUrl: () => running[0]?.url as string,
+    readTerms: async () => (await readStatuses()).map(({ raftTerm }) => Number(raftTerm)),
     /** Returns a key as the gateway shows it. */
     read: (key: string) =>
       eventually(
@@ -31,7 +36,7 @@ export async function startCluster(workspace: Workspace) {
       ),
     killLeader: () =>
       eventually(async () => {
-        const statuses = await Promise.all(running.map(({ http }) => post(http, 'maintenance/status', {})));
+        const statuses = await readStatuses();
         const leader = running[statuses.findIndex((status) => status.leader === status.header.member_id)];
         assert.ok(leader, 'no member leads');
         leader.program.stop();
@@ -40,7 +45,7 @@ export async function startCluster(workspace: Workspace) {
   };
 }
 
-async function post(address: string, path: string, request: object) {
+export async function post(address: string, path: string, request: object) {
   const { status, body } = await askPlainly(
     `http://${address}/v3/${path}`,
     'POST',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { sleep } from '../../src/host/clock.ts';
-import { startCluster } from './etcd-cluster.ts';
+import { post, startCluster } from './etcd-cluster.ts';
 import { eventually, type Recipe } from './workspace.ts';
 
 const TTL_SECONDS = 8;
@@ -36,6 +36,29 @@ export const etcdctl: Recipe = {
       await Promise.all(Array.from({ length: 6 }, () => run('lock work sh work.sh')));
       assert.equal(readFileSync(journal, 'utf8'), 'begin\nend\n'.repeat(6));
     });
+
+    await workspace.check('the Lock service and etcdctl lock exclude each other', async () => {
+      const call = (path: string, request: object) => post(cluster.addresses[0] as string, path, request);
+      const request = { name: btoa('job'), lease: (await call('lease/grant', { TTL: 600 })).ID };
+      const awaitWaiter = async () => {
+        await eventually(async () => assert.equal((await run('get --prefix job/')).match(/job/g)?.length, 2));
+        await sleep(1000);
+      };
+      const { key } = await call('lock/lock', request);
+      const rival = start('lock job');
+      await awaitWaiter();
+      assert.doesNotMatch(rival.output, /job/);
+      await call('lock/unlock', { key });
+      await eventually(() => assert.match(rival.output, /job/));
+      const again = call('lock/lock', request);
+      assert.equal(await Promise.race([again, awaitWaiter()]), undefined);
+      rival.kill('SIGINT');
+      await again;
+    });
+
+    await workspace.check('a client with a password goes on without it', () =>
+      run('--user=ann:unused get any'),
+    );
 
     const watcher = start('watch --prefix --rev=1 services/');
     const [lease] = /[\da-f]{16}/.exec(await run(`lease grant ${TTL_SECONDS}`)) ?? [];

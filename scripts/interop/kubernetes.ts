@@ -12,6 +12,7 @@ import { startCluster } from './etcd-cluster.ts';
 import { eventually, type Recipe, type Workspace } from './workspace.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
+const COMPACTION = '--etcd-compaction-interval=20s';
 const names = (prefix: string) => Array.from({ length: 40 }, (_, i) => `${prefix}-${10 + i}`);
 
 export const kubernetes: Recipe = {
@@ -19,7 +20,7 @@ export const kubernetes: Recipe = {
   async run(workspace) {
     const cluster = await startCluster(workspace);
     // Without its cache, the server passes each list and watch on to the store.
-    const api = await startApiServer(workspace, cluster.addresses, '--watch-cache=false');
+    const api = await startApiServer(workspace, cluster.addresses, '--watch-cache=false', COMPACTION);
     await Promise.all(names('early').map(api.create));
     const { items, metadata } = await api.call('GET', `${MAPS}?limit=20`);
     const readSecondPage = () => api.call('GET', `${MAPS}?limit=20&continue=${metadata.continue}`);
@@ -56,7 +57,7 @@ export const kubernetes: Recipe = {
 
     await workspace.check('a new server lists the present objects from its cache', async () => {
       api.stop();
-      const cached = await startApiServer(workspace, cluster.addresses, '--watch-cache=true');
+      const cached = await startApiServer(workspace, cluster.addresses, '--watch-cache=true', COMPACTION);
       await cached.create('last');
       // After a write of another kind, the cache needs a progress response to know that it is current.
       await cached.call('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
@@ -65,15 +66,18 @@ export const kubernetes: Recipe = {
   },
 };
 
-async function startApiServer(workspace: Workspace, addresses: readonly string[], option: string) {
+export async function startApiServer(
+  workspace: Workspace,
+  addresses: readonly string[],
+  ...options: string[]
+) {
   const [port] = await freePorts(1);
   const token = randomUUID();
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const keyFile = workspace.write('accounts.pem', String(privateKey.export({ type: 'sec1', format: 'pem' })));
   const { stop } = workspace.start('kube-apiserver', [
-    option,
+    ...options,
     `--etcd-servers=${addresses.map((address) => `http://${address}`).join()}`,
-    '--etcd-compaction-interval=20s',
     '--bind-address=127.0.0.1',
     '--advertise-address=127.0.0.1',
     `--secure-port=${port}`,

@@ -28,6 +28,8 @@ const withFile = (name: string, description: string) =>
     .argument('<file>')
     .addOption(tokenFileOption())
     .addOption(tlsCaOption())
+    .option('--tls-cert <file>', 'client certificate, for an etcd that requires one')
+    .option('--tls-key <file>', 'private key of that certificate')
     .addHelpText(
       'after',
       `
@@ -39,12 +41,12 @@ Exit status: 0 success, 1 failure, 2 invalid usage.`,
 
 const BACKUP = withFile(
   'backup',
-  'Saves a consistent snapshot of a running cluster: keys, and actors with their timers, running invocations, outbox, history and idempotency records. The cluster keeps serving clients. The file appears only once it is complete and its checksum has been verified.',
+  'Saves a consistent snapshot of a running cluster: keys, and actors with their timers, running invocations, outbox, history and idempotency records. The cluster keeps serving clients. The file appears only once it is complete and its checksum has been verified. With the client URL of an etcd, it saves its keys, revisions and leases (docs/etcd.md).',
 );
 
 const RESTORE = withFile(
   'restore',
-  'Restores a backup into an empty, running cluster. The restore is atomic: clients receive 503 until it is complete, and a failure or interruption leaves the cluster empty.',
+  'Restores a backup into an empty, running cluster. The restore is atomic: clients receive 503 until it is complete, and a failure or interruption leaves the cluster empty. With the client URL of an empty etcd, it writes the keys and leases there, but not atomically (docs/etcd.md).',
 ).option('--without-keys', 'restore only the actors; required on PostgreSQL if the backup contains keys');
 
 /** Resolves with the exit code. @throws UsageError */
@@ -55,6 +57,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   const address = readHttpAddress('URL', url, given);
   const unfinished = `${file}.${process.pid}.unfinished`;
   const progress = new Progress();
+  const warnings: string[] = [];
   const reader = new BackupReader();
   async function* verified(chunks: AsyncIterable<Buffer>) {
     for await (const chunk of chunks) {
@@ -70,8 +73,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: TIMEOUT_MS });
-    if (answer.statusCode !== 200) throw new Error(reasonIn(await text(answer)));
+    const answer = await openBackup(address, (warning) => warnings.push(warning));
     try {
       await pipeline(answer, verified, createWriteStream(unfinished, { flush: true, mode: 0o600 }));
       renameSync(unfinished, file);
@@ -82,6 +84,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
     }
     await syncDirectory(dirname(file));
     progress.end();
+    for (const warning of warnings) process.stderr.write(`actorum backup: ${warning}\n`);
     process.stdout.write(`${file} has ${describe(reader.content)}, at index ${reader.content.index}\n`);
     return 0;
   } catch (error) {
@@ -91,6 +94,28 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   }
+}
+
+async function openBackup(
+  address: HttpAddress,
+  warn: (text: string) => void,
+): Promise<AsyncIterable<Buffer>> {
+  if (await isEtcd(address)) return (await import('../server/etcd/migration.ts')).backUpEtcd(address, warn);
+  const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: TIMEOUT_MS });
+  if (answer.statusCode !== 200) throw new Error(reasonIn(await text(answer)));
+  return answer;
+}
+
+async function isEtcd({ url, ca, cert, key }: HttpAddress): Promise<boolean> {
+  const { body } = await requestJson(`${url}/version`, { ca, cert, key, timeoutMs: TIMEOUT_MS }).catch(
+    (error: Error) => {
+      if (!/alert (bad certificate|certificate required|unknown ca)/.test(error.message)) throw error;
+      throw new Error(
+        'the server requires a client certificate that it trusts; pass --tls-cert and --tls-key',
+      );
+    },
+  );
+  return isFields(body) && 'etcdserver' in body;
 }
 
 /** Resolves with the exit code. @throws UsageError */
@@ -118,6 +143,10 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   let parts = 0;
   let isEnding = false;
   try {
+    if (await isEtcd(address)) {
+      if (given.withoutKeys) throw new UsageError('etcd holds only keys', 'leave out --without-keys');
+      return await restoreToEtcd(address, file, content, progress);
+    }
     const { body: node } = await requestJson(`${address.url}/health`, address);
     if (!isFields(node)) throw new Error('no node responds at that address');
     const load = async (records: readonly string[]) => {
@@ -146,6 +175,40 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     // Without this, the leader aborts the restore a little later.
     if (parts > 0) await send(address, { id, action: 'abort' }, 0).catch(() => {});
     return fail('restore', address.url, error, 'nothing is restored');
+  }
+}
+
+async function restoreToEtcd(
+  address: HttpAddress,
+  file: string,
+  content: BackupContent,
+  progress: Progress,
+): Promise<number> {
+  const { EtcdRestore } = await import('../server/etcd/migration.ts');
+  const restore = new EtcdRestore(address);
+  let aftermath = 'nothing is restored';
+  try {
+    await restore.check(content.index);
+    if (content.actors > 0)
+      process.stderr.write(
+        `actorum restore: etcd cannot hold ${counted(content.actors, 'actor')}; keep ${file}\n`,
+      );
+    aftermath = 'etcd may hold a part of the backup, so start again with new data directories';
+    const { sha256 } = await readParts(
+      file,
+      (records) => restore.load(records.map((one) => JSON.parse(one))),
+      (share) => progress.show(() => `restored ${share}`),
+    );
+    if (sha256 !== content.sha256) throw new Error(`${file} changed during the restore`);
+    await restore.finish((left) => progress.show(() => `${counted(left, 'leased key')} left`));
+    progress.end();
+    process.stdout.write(`restored ${counted(content.keys, 'key')} to etcd\n`);
+    return 0;
+  } catch (error) {
+    progress.end();
+    return fail('restore', address.url, error, aftermath);
+  } finally {
+    restore.close();
   }
 }
 

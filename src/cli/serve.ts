@@ -42,6 +42,7 @@ const SERVE = command(
     '--etcd <address>',
     'also serve the etcd v3 API at this address, such as 127.0.0.1:2379 (docs/etcd.md)',
   )
+  .option('--etcd-advertise <url>', "client URL in etcd's member list (default: from --etcd)")
   .option(
     '--listen <address>',
     "listen address for peers (default: this node's address in --cluster, or the --http port plus one)",

@@ -10,6 +10,13 @@ export type HttpAddress = {
   readonly token?: string | undefined;
   /** The certificate of the CA that has signed the node's, in PEM; by default the well-known ones. */
   readonly ca?: string | undefined;
+  /** A client certificate and its private key, in PEM. */
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+};
+
+type CredentialPaths = {
+  readonly [option in 'tokenFile' | 'tlsCa' | 'tlsCert' | 'tlsKey']?: string | undefined;
 };
 
 export function isHttpUrl(text: string): boolean {
@@ -23,7 +30,7 @@ export function isHttpUrl(text: string): boolean {
 export function readHttpAddress(
   name: string,
   url: string,
-  { tokenFile, tlsCa }: { readonly tokenFile?: string | undefined; readonly tlsCa?: string | undefined },
+  { tokenFile, tlsCa, tlsCert, tlsKey }: CredentialPaths,
 ): HttpAddress {
   if (!isHttpUrl(url)) {
     throw new UsageError(
@@ -31,6 +38,8 @@ export function readHttpAddress(
       'it takes the address of a node, such as http://127.0.0.1:7070',
     );
   }
+  if ((tlsCert === undefined) !== (tlsKey === undefined))
+    throw new UsageError('--tls-cert and --tls-key belong together', 'pass both, or neither');
   const read = <T>(option: string, file: string | undefined, parse: (text: string) => T): T | undefined => {
     try {
       return file === undefined ? undefined : parse(readFileSync(file, 'utf8'));
@@ -42,6 +51,8 @@ export function readHttpAddress(
     url: new URL(url).origin,
     token: read('--token-file', tokenFile, chooseToken) ?? process.env.ACTORUM_TOKEN,
     ca: read('--tls-ca', tlsCa, toTrustAnchors),
+    cert: read('--tls-cert', tlsCert, String),
+    key: read('--tls-key', tlsKey, String),
   };
 }
 

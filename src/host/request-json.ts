@@ -2,13 +2,11 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { type RequestOptions, request as requestHttps } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { parseJson } from '../../machines/json.ts';
+import type { HttpAddress } from './http-address.ts';
 
-export type JsonRequest = {
+export type JsonRequest = Omit<HttpAddress, 'url'> & {
   readonly method?: string;
   readonly body?: unknown;
-  readonly token?: string | undefined;
-  /** The certificate of the CA that has signed the server's, in PEM; by default the well-known ones. */
-  readonly ca?: string | undefined;
   readonly timeoutMs?: number;
 };
 
@@ -21,17 +19,19 @@ export type JsonAnswer = { readonly status: number; readonly body: unknown };
  */
 export async function openRequest(
   url: string,
-  { method = 'GET', body, token, ca, timeoutMs = 10_000 }: JsonRequest = {},
+  { method = 'GET', body, token, ca, cert, key, timeoutMs = 10_000 }: JsonRequest = {},
 ): Promise<IncomingMessage> {
   const headers = {
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     ...(body === undefined ? {} : { 'content-type': 'application/json' }),
   };
-  return send(url, { method, headers, ca, timeout: timeoutMs }, JSON.stringify(body)).catch((error) => {
-    throw error.code === 'ECONNREFUSED'
-      ? new Error('no server is listening at that address', { cause: error })
-      : error;
-  });
+  return send(url, { method, headers, ca, cert, key, timeout: timeoutMs }, JSON.stringify(body)).catch(
+    (error) => {
+      throw error.code === 'ECONNREFUSED'
+        ? new Error('no server is listening at that address', { cause: error })
+        : error;
+    },
+  );
 }
 
 /** Sends one request, and reads the answer. `body` is undefined if it is not JSON. Otherwise like `openRequest`. */

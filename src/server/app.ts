@@ -7,6 +7,7 @@ import Fastify, {
   type FastifyReply,
   type FastifyRequest,
 } from 'fastify';
+import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { HttpError, malformed, unavailable } from '../actors/model/errors.ts';
@@ -25,7 +26,7 @@ import { AuditLog } from './http/audit-log.ts';
 import type { Hook } from './http/authorization.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from './http/credential-files.ts';
 import { callExecutor } from './http/executor-calls.ts';
-import { wantsEvents } from './http/headers.ts';
+import { HEADER_LIMIT_BYTES, wantsEvents } from './http/headers.ts';
 import { LIMITS, type Limits } from './http/limits.ts';
 import { OpenResponses } from './http/open-responses.ts';
 import { RequestLog } from './http/request-log.ts';
@@ -54,6 +55,7 @@ export type HttpOptions = {
   readonly hook?: Hook | null;
   readonly auditLog?: AuditLog;
   readonly unread?: UnreadBudget;
+  readonly etcdMetrics?: Registry | undefined;
   readonly limits?: Partial<Limits>;
 };
 
@@ -83,7 +85,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     backend.addMetrics(registry);
     addCredentialMetrics(registry, credentials);
     addDenialMetrics(registry, auditLog);
-  });
+  }, options.etcdMetrics);
   const hasHook = () => hook !== null;
   const access: AccessOptions = { credentials, hosts, origins, hasHook, host };
   const checkOrigin = createOriginCheck(access);
@@ -268,6 +270,7 @@ const HEADERS = {
 function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyInstance {
   const { tls } = credentials.current;
   const server = {
+    maxHeaderSize: HEADER_LIMIT_BYTES,
     headersTimeout: limits.headersMs,
     connectionsCheckingInterval: Math.min(1_000, limits.headersMs),
     keepAlive: true,

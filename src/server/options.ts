@@ -77,6 +77,8 @@ export type NodeOptions = {
   readonly http?: string | undefined;
   /** Also serves the keys over the etcd v3 protocol at this address, such as `127.0.0.1:2379`. See docs/etcd.md. */
   readonly etcd?: string | undefined;
+  /** The URL of the etcd port in the member list, such as `https://n1.example.com:2379`. Default: its listen address. */
+  readonly etcdAdvertise?: string | undefined;
   /**
    * The path of a CA certificate in PEM format. etcd clients must present a certificate signed by it, and may then read
    * and write all keys. An etcd port with `tls` requires it.
@@ -239,6 +241,7 @@ const FIELDS = {
   ),
   http: v.optional(address, DEFAULTS.http),
   etcd: v.optional(address),
+  etcdAdvertise: v.optional(text('one URL without a path, such as https://n1.example.com:2379', isClientUrl)),
   etcdClientCa: v.optional(file),
   listen: v.optional(address),
   clusterName: v.optional(text('a name'), DEFAULTS.clusterName),
@@ -361,13 +364,15 @@ function readCredentials(given: Fields, formatOption: FormatOption): CredentialF
  * @throws UsageError if the store is not Raft, or the port would be less protected than the HTTP port
  */
 function checkEtcd(given: Fields, formatOption: FormatOption) {
-  const { etcd, etcdClientCa, tls } = given;
+  const { etcd, etcdAdvertise, etcdClientCa, tls } = given;
   const [port, clientCa] = [formatOption('etcd'), formatOption('etcdClientCa')];
   if (etcdClientCa !== undefined && (etcd === undefined || tls === undefined))
     throw new UsageError(
       `${clientCa} needs ${port} and ${formatOption('tls.cert')}`,
       'add them, or leave it out',
     );
+  if (etcdAdvertise !== undefined && etcd === undefined)
+    throw new UsageError(`${formatOption('etcdAdvertise')} needs ${port}`, 'add it, or leave both out');
   if (etcd === undefined) return null;
   const other = (['store', 'workload'] as const).find((field) => given[field] !== undefined);
   if (other !== undefined)
@@ -387,7 +392,11 @@ function checkEtcd(given: Fields, formatOption: FormatOption) {
       `name a CA that signs only etcd's clients; a certificate signed by ${formatOption('tls.ca')} also admits its holder as a node`,
     );
   }
-  return readHostAndPort(etcd) as HostAndPort;
+  return { ...(readHostAndPort(etcd) as HostAndPort), advertisedUrl: etcdAdvertise };
+}
+
+function isClientUrl(url: string): boolean {
+  return isHttpUrl(url) && /^https?:\/\/[^\s/?#@,]+$/.test(url);
 }
 
 /** Normalizes the access options for `openHttp`. */

@@ -221,7 +221,8 @@ async function openRaftPorts(
 ) {
   const shared = { auditLog: new AuditLog(log), unread: new UnreadBudget(LIMITS) };
   const etcd = await openEtcdPort(options, node, log, shared);
-  const http = await openInterface(options, raftBackend(node, format), code, log, shared).catch(
+  const withMetrics = { ...shared, etcdMetrics: etcd?.metrics };
+  const http = await openInterface(options, raftBackend(node, format), code, log, withMetrics).catch(
     async (error) => {
       await etcd?.close();
       throw error;
@@ -250,7 +251,7 @@ async function openEtcdPort(
       'choose another address',
     );
   });
-  node.announceEtcd(server.url);
+  node.announceEtcd(etcd.advertisedUrl ?? server.url);
   log.info(`serving etcd's protocol at ${server.url}`);
   return server;
 }

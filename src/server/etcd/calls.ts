@@ -10,6 +10,7 @@ import {
 import { status } from '@grpc/grpc-js';
 import { interval, startWith, takeUntil } from 'rxjs';
 import { HttpError } from '../../actors/model/errors.ts';
+import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { describeStall } from '../../stores/raft/health.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -18,6 +19,7 @@ import type { AuditLog } from '../http/audit-log.ts';
 import type { Limits } from '../http/limits.ts';
 import type { UnreadBudget } from '../http/unread-budget.ts';
 import { identifyClient, listRangeDeletions } from './audit.ts';
+import { CallMetrics } from './call-metrics.ts';
 import { etcdError, RpcError } from './errors.ts';
 import type { Member } from './member.ts';
 import type { StreamingMethod, UnaryMethod } from './methods.ts';
@@ -27,8 +29,6 @@ import { type Output, ResponseStream } from './stream.ts';
 
 /** A stream that requires a leader ends when the node has known none for this many seconds. */
 const LEADERLESS_SECONDS = 4;
-/** Room for the keys and fields beside a value of the largest size. */
-const ENVELOPE_BYTES = 16 * 1024;
 /** A response up to this size takes less memory than its call, so it does not count as unread. */
 const UNCOUNTED_BYTES = 1024;
 
@@ -54,7 +54,8 @@ export type Caller = {
 export class Calls {
   /** The size of the largest request, as protobuf. */
   readonly requestBytes: number;
-  readonly #member: Member;
+  readonly metrics = new CallMetrics();
+  readonly member: Member;
   readonly #limits: Limits;
   readonly #log: Logger;
   readonly #auditLog: AuditLog;
@@ -67,8 +68,8 @@ export class Calls {
   constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog, unread: UnreadBudget) {
     this.#unread = unread;
     this.#auditLog = auditLog;
-    this.requestBytes = limits.bodyBytes + ENVELOPE_BYTES;
-    this.#member = member;
+    this.requestBytes = limits.etcdRequestBytes;
+    this.member = member;
     this.#limits = limits;
     this.#log = log;
     this.#isWithinRate = createRateLimit(limits.requestsPerSecond);
@@ -86,6 +87,7 @@ export class Calls {
     decode: () => Message,
     convert: Convert | null = null,
   ): Promise<Buffer | RpcError> {
+    const startMs = monotonicMs();
     this.#open += 1;
     try {
       this.#admit(caller, this.#open);
@@ -95,16 +97,20 @@ export class Calls {
         caller.onClose(() => this.#unread.release(caller));
         this.#hold(caller, bytes.length);
       }
+      this.metrics.count(method.rpc, status.OK);
       return bytes;
     } catch (error) {
-      return this.#convert(error);
+      const failure = this.#convert(error);
+      this.metrics.count(method.rpc, failure.code);
+      return failure;
     } finally {
+      this.metrics.time(method.rpc, monotonicMs() - startMs);
       this.#open -= 1;
     }
   }
 
   #serveAudited(method: UnaryMethod, caller: Caller, request: Message): Promise<Served> {
-    const served = method.serve(this.#member, request);
+    const served = method.serve(this.member, request);
     if (listRangeDeletions(request).length === 0) return served;
     const client = identifyClient(caller.socket());
     const record = (response?: Response) => {
@@ -121,7 +127,7 @@ export class Calls {
   }
 
   runInSlices<T>(work: Sliced<T>): Promise<T> {
-    return this.#member.node.keys.reads.run(work);
+    return this.member.node.keys.reads.run(work);
   }
 
   /** Serves a streaming call until one side ends it. */
@@ -138,8 +144,12 @@ export class Calls {
         done();
       });
     };
+    const end: typeof output.end = (error) => {
+      this.metrics.count(method.rpc, error?.code ?? (caller.isClosed() ? status.CANCELLED : status.OK));
+      output.end(error);
+    };
     const responses = new ResponseStream<Response>(
-      { ...output, write },
+      { write, end },
       (response) => encode(method.rpc.output, response),
       () => this.#unread.makeRoomForEvents(),
     );
@@ -152,7 +162,7 @@ export class Calls {
     try {
       this.#admit(caller, this.#streams.size);
       this.#endIfCutOff(caller, responses);
-      await method.serve(this.#member, this.#pace(caller, requests, responses), responses);
+      await method.serve(this.member, this.#pace(caller, requests, responses), responses);
       responses.end(null);
     } catch (error) {
       if (!responses.hasEnded) responses.end(this.#convert(error));
@@ -177,12 +187,12 @@ export class Calls {
   }
 
   get #hasLeader(): boolean {
-    return this.#member.node.status().leader !== null;
+    return this.member.node.status().leader !== null;
   }
 
   /** Ends a stream when it would miss changes, so that its client resumes on another member. */
   #endIfCutOff(caller: Caller, responses: ResponseStream<Response>): void {
-    const { node } = this.#member;
+    const { node } = this.member;
     let leaderlessSeconds = 0;
     const seconds = interval(1000).pipe(startWith(0), takeUntil(responses.ended));
     seconds.subscribe(() => {

@@ -14,6 +14,7 @@ export class RpcError extends Error {
 
 /** Clients recognise these errors by their exact text. */
 const ERRORS = {
+  authDisabled: [status.FAILED_PRECONDITION, 'authentication is not enabled'],
   compacted: [status.OUT_OF_RANGE, 'mvcc: required revision has been compacted'],
   diskFull: [status.RESOURCE_EXHAUSTED, 'mvcc: database space exceeded'],
   duplicateKey: [status.INVALID_ARGUMENT, 'duplicate key given in txn request'],
@@ -95,22 +96,9 @@ export const UNSERVED = [
         (verb) => `User${verb}`,
       ),
       ...['Add', 'Get', 'List', 'Delete', 'GrantPermission', 'RevokePermission'].map((verb) => `Role${verb}`),
-      'Authenticate',
     ],
     path: 'auth/',
     instead: 'client certificates (--etcd-client-ca)',
-  },
-  {
-    service: 'v3lockpb.Lock',
-    methods: ['Lock', 'Unlock'],
-    path: 'lock/',
-    instead: 'the lock of your client library, or "etcdctl lock"',
-  },
-  {
-    service: 'v3electionpb.Election',
-    methods: ['Campaign', 'Proclaim', 'Leader', 'Observe', 'Resign'],
-    path: 'election/',
-    instead: 'the election of your client library, or "etcdctl elect"',
   },
 ] as const;
 

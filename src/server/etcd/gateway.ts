@@ -8,12 +8,13 @@ import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { convertToJson } from './json.ts';
 import { METHODS, VERSION } from './methods.ts';
+import { PROBES } from './probes.ts';
 import { MAX_DEPTH } from './requests.ts';
 import type { Output } from './stream.ts';
 
 /** etcd's JSON gateway: each call is a POST, and a stream is one JSON object after another. */
 
-const JSON_TYPE = { 'content-type': 'application/json' };
+const JSON_TYPE = 'application/json';
 /** etcd also serves leases below `kv/`. */
 const PATH = /^\/v3(?:beta|alpha)?\/(?:kv\/(?=lease\/))?([^?]*)/;
 const HTTP_STATUS: { readonly [code: number]: number } = {
@@ -59,7 +60,13 @@ async function route(
       status.PERMISSION_DENIED,
       'the etcd port refuses browser requests; use the HTTP port with --allow-origin',
     );
-  if (request.url === '/version') return send(response, 200, JSON.stringify(VERSION));
+  const [path = '', query] = (request.url ?? '').split('?');
+  if (path === '/version') return send(response, 200, JSON.stringify(VERSION));
+  const probe = PROBES.get(path);
+  if (probe !== undefined) {
+    const { code, text, type } = await probe(calls.member, new URLSearchParams(query));
+    return send(response, code, text, type);
+  }
   const method = findMethod(request);
   const { rpc } = method;
   const caller: Caller = {
@@ -85,20 +92,25 @@ async function route(
   async function* requests() {
     for await (const text of texts) yield decode(calls, rpc, text);
   }
-  response.setHeader('content-type', JSON_TYPE['content-type']);
+  response.setHeader('content-type', JSON_TYPE);
   return calls.stream(method, caller, requests(), createOutput(calls, rpc, response));
 }
 
-function createOutput(calls: Calls, { output }: DescMethod, response: ServerResponse): Output {
+function createOutput(calls: Calls, { output, methodKind }: DescMethod, response: ServerResponse): Output {
   // Converting a large message takes several turns, and nothing may overtake it.
   let latest: Promise<unknown> = Promise.resolve();
   const enqueue = (act: () => unknown) => {
     latest = latest.then(act).catch(() => response.destroy());
   };
-  const convert = (bytes: Buffer) => calls.runInSlices(convertToJson(output, bytes, '{"result":', '}\n'));
+  // Lock and Campaign run as streams, but have a plain response.
+  const isUnary = methodKind === 'unary';
+  const [before, after] = isUnary ? ['', '\n'] : ['{"result":', '}\n'];
+  const end = (error: RpcError | null) =>
+    isUnary && error !== null ? sendError(response, error) : endStream(response, error);
+  const convert = (bytes: Buffer) => calls.runInSlices(convertToJson(output, bytes, before, after));
   return {
     write: (bytes, done) => enqueue(async () => response.write(await convert(bytes), done)),
-    end: (error) => enqueue(() => endStream(response, error)),
+    end: (error) => enqueue(() => end(error)),
   };
 }
 
@@ -120,7 +132,7 @@ function findMethod({ url = '', method: verb }: IncomingMessage): (typeof METHOD
   if (unserved !== undefined) throw unimplemented(shown, unserved.instead);
   throw new RpcError(
     status.NOT_FOUND,
-    `there is no ${shown}; this port has /v3/ and /version, and the HTTP port /health and /metrics`,
+    `there is no ${shown}; this port has /v3/, /version, /health, /readyz and /livez, and the HTTP port /metrics`,
   );
 }
 
@@ -173,8 +185,8 @@ function toLine(value: unknown): Buffer {
   return Buffer.from(`${JSON.stringify(value)}\n`);
 }
 
-function send(response: ServerResponse, code: number, body: string | Buffer): void {
-  response.writeHead(code, { ...JSON_TYPE, 'content-length': Buffer.byteLength(body) }).end(body);
+function send(response: ServerResponse, code: number, body: string | Buffer, type = JSON_TYPE): void {
+  response.writeHead(code, { 'content-type': type, 'content-length': Buffer.byteLength(body) }).end(body);
 }
 
 /** Clients of etcd 3.4, such as Patroni 3.0, read `error`. */

@@ -10,7 +10,7 @@ import { type DescMethod, fromBinary, type Message } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
-import { METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
+import { grpcPath, METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
 import { MAX_DEPTH } from './requests.ts';
 
 /** gRPC on Node's HTTP/2 server, as "gRPC over HTTP2" (doc/PROTOCOL-HTTP2.md in gRPC's repository) defines it. */
@@ -26,9 +26,7 @@ const HEADERS = { ':status': 200, 'content-type': 'application/grpc' };
 const OK = { 'grpc-status': '0' };
 const RESPONSE_OPTIONS = { waitForTrailers: true, sendDate: false };
 
-const METHODS_BY_PATH = new Map(
-  METHODS.map((method) => [`/${method.rpc.parent.typeName}/${method.rpc.name}`, method]),
-);
+const METHODS_BY_PATH = new Map(METHODS.map((method) => [grpcPath(method.rpc), method]));
 
 export type GrpcServer = {
   accept(socket: Socket): void;

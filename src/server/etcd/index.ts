@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import type { Registry } from 'prom-client';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
@@ -35,6 +36,7 @@ export type EtcdOptions = HostAndPort & {
 export type EtcdServer = {
   /** Where clients reach the port, such as `http://10.0.0.1:2379`. */
   readonly url: string;
+  readonly metrics: Registry;
   /** Ends all streams, and waits for the other calls to finish. */
   close(): Promise<void>;
 };
@@ -80,7 +82,11 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   });
   listener.on('error', (error) => log.warn(`the etcd port cannot accept a connection: ${error.message}`));
   const address = { host: findPublicHost(node, host), port: (listener.address() as AddressInfo).port };
-  return { url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`, close };
+  return {
+    url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`,
+    metrics: calls.metrics.registry,
+    close,
+  };
 }
 
 function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {
@@ -95,7 +101,7 @@ function createListener(
 ): Server {
   const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: limits.keepAliveMs };
   if (tls !== null) {
-    // Clients of gRPC offer only h2. One that offers both, such as curl, wants the gateway.
+    // Most clients that offer both, such as curl, want the gateway. Some Go programs speak gRPC all the same.
     const ALPNProtocols = ['http/1.1', 'h2'];
     const options = {
       ...tcp,
@@ -105,19 +111,30 @@ function createListener(
       handshakeTimeout: limits.headersMs,
     };
     const server = createMutualTlsServer(tls, (current) => ({ ...options, ...current }));
-    server.on('secureConnection', (socket) => accept(socket, socket.alpnProtocol === 'h2'));
+    server.on('secureConnection', (socket) => {
+      if (socket.alpnProtocol === 'h2') return accept(socket, true);
+      socket.on('error', () => socket.destroy());
+      sniffProtocol(socket, limits, (isHttp2) => {
+        // The HTTP/2 server of Node.js refuses a socket that has negotiated anything else.
+        if (isHttp2) socket.alpnProtocol = 'h2';
+        accept(socket, isHttp2);
+      });
+    });
     return server.on('tlsClientError', (_error, socket) => socket.destroy());
   }
-  return createServer(tcp, (socket) => {
-    const drop = () => socket.destroy();
-    const sniff = () => {
-      const start = socket.read(PREFACE.length) as Buffer | null;
-      if (start === null) return;
-      socket.off('readable', sniff).setTimeout(0, drop).unshift(start);
-      accept(socket, start.toString() === PREFACE);
-    };
-    socket.setTimeout(limits.headersMs, drop).on('readable', sniff);
-  });
+  return createServer(tcp, (socket) => sniffProtocol(socket, limits, (isHttp2) => accept(socket, isHttp2)));
+}
+
+/** Looks at the first bytes of a connection, and puts them back. */
+function sniffProtocol(socket: Socket, limits: Limits, done: (isHttp2: boolean) => void): void {
+  const drop = () => socket.destroy();
+  const sniff = () => {
+    const start = socket.read(PREFACE.length) as Buffer | null;
+    if (start === null) return;
+    socket.off('readable', sniff).setTimeout(0, drop).unshift(start);
+    done(start.toString() === PREFACE);
+  };
+  socket.setTimeout(limits.headersMs, drop).on('readable', sniff);
 }
 
 /** A port on all interfaces is announced under the host at which the other nodes reach this one. */

@@ -12,12 +12,12 @@ import { estimateSize } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
-import { awaitReadable, unlessRestoring } from '../routes/raft-requests.ts';
+import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';
 import { etcdError, toRpcError } from './errors.ts';
 import { encodeResult } from './responses.ts';
 
-/** Clients of etcd list whole ranges without pages. */
-const READ_RESULT = { isJson: false, maxLength: 128 * 1024 * 1024 };
+/** Clients of etcd list whole ranges without pages, or ask for pages of 10,000 keys of any size. */
+const READ_RESULT = { isJson: false, maxLength: 128 * 1024 * 1024, pageLength: 16 * 1024 * 1024 };
 
 /** The most renewals in one log entry, and the size of each. */
 const RENEWALS = { count: 500, bytes: 24 } as const;
@@ -110,12 +110,23 @@ export class Member {
    * @throws RpcError, as the work does
    */
   async transact(transaction: Transaction, isSerializable: boolean, select: Select): Promise<Sliced<Buffer>> {
-    if (!isReadOnly(transaction)) {
-      const { outcome } = await this.request(transaction, estimateSize(transaction as Json));
-      return this.#encode(JSON.parse(outcome.result) as TransactionResult, select);
-    }
+    if (!isReadOnly(transaction)) return this.#encode(await this.#commit(transaction), select);
     await this.awaitReadable(isSerializable);
     return unlessRestoring(this.node, this.#query(transaction, select));
+  }
+
+  /** Runs a transaction with a small result. @throws RpcError */
+  async evaluate(transaction: Transaction, { isSerializable = false } = {}): Promise<TransactionResult> {
+    if (!isReadOnly(transaction)) return this.#commit(transaction);
+    await this.awaitReadable(isSerializable);
+    const result = await readInSlices(this.node, this.node.keys.query(transaction, READ_RESULT));
+    if (result.type === 'error') throw toRpcError(result);
+    return result;
+  }
+
+  async #commit(transaction: Transaction): Promise<TransactionResult> {
+    const { outcome } = await this.request(transaction, estimateSize(transaction as Json));
+    return JSON.parse(outcome.result) as TransactionResult;
   }
 
   *#query(transaction: Transaction, select: Select): Sliced<Buffer> {

@@ -9,7 +9,9 @@ import { bytesToText } from '../../protocol/key-bytes.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
+import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from './locks.ts';
 import { idOf, type Member } from './member.ts';
+import { checkHealth, watchHealth } from './probes.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
 import { encodeLease, encodeLeases, encodeResult } from './responses.ts';
 import * as pb from './rpc_pb.ts';
@@ -32,19 +34,19 @@ type Streaming<I extends DescMessage, O extends DescMessage> = (
   responses: ResponseStream<Init<O>>,
 ) => Promise<void>;
 
-/** `path` follows `/v3/` in the gateway. */
-type Named = { readonly rpc: DescMethod; readonly path: string };
+/** `path` follows `/v3/` in the gateway; null for a call that only gRPC has. */
+type Named = { readonly rpc: DescMethod; readonly path: string | null };
 export type UnaryMethod = Named & { readonly kind: 'unary'; readonly serve: Unary<DescMessage, DescMessage> };
 export type StreamingMethod = Named & {
   readonly kind: 'streaming';
   readonly serve: Streaming<DescMessage, DescMessage>;
 };
 
-type Rpc<I, O> = Omit<DescMethod, 'input' | 'output'> & { readonly input: I; readonly output: O };
+export type Rpc<I, O> = Omit<DescMethod, 'input' | 'output'> & { readonly input: I; readonly output: O };
 
 function unary<I extends DescMessage, O extends DescMessage>(
   rpc: Rpc<I, O>,
-  path: string,
+  path: Named['path'],
   serve: Unary<I, O>,
 ) {
   return { kind: 'unary', rpc, path, serve } as UnaryMethod;
@@ -52,10 +54,32 @@ function unary<I extends DescMessage, O extends DescMessage>(
 
 function streaming<I extends DescMessage, O extends DescMessage>(
   rpc: Rpc<I, O>,
-  path: string,
+  path: Named['path'],
   serve: Streaming<I, O>,
 ) {
   return { kind: 'streaming', rpc, path, serve } as StreamingMethod;
+}
+
+/** A call with one request that lasts as long as its client wants. It has the limits of a stream, and ends like one. */
+function lasting<I extends DescMessage, O extends DescMessage>(
+  rpc: Rpc<I, O>,
+  path: Named['path'],
+  serve: (member: Member, request: MessageShape<I>, responses: ResponseStream<Init<O>>) => Promise<void>,
+) {
+  return streaming(rpc, path, async (member, requests, responses) => {
+    for await (const request of requests) return serve(member, request, responses);
+    throw new RpcError(status.INVALID_ARGUMENT, `${rpc.name} needs a request, and none was sent`);
+  });
+}
+
+const PACKAGES: { readonly [service: string]: string } = {
+  Lock: 'v3lockpb',
+  Election: 'v3electionpb',
+  Health: 'grpc.health.v1',
+};
+
+export function grpcPath({ parent, name }: Pick<DescMethod, 'parent' | 'name'>): string {
+  return `/${PACKAGES[parent.name] ?? 'etcdserverpb'}.${parent.name}/${name}`;
 }
 
 /** The calls that a node serves, over gRPC and the gateway alike. */
@@ -74,6 +98,17 @@ export const METHODS = [
   unary(pb.Cluster.method.memberList, 'cluster/member/list', listMembers),
   unary(pb.Maintenance.method.status, 'maintenance/status', describeMember),
   unary(pb.Maintenance.method.alarm, 'maintenance/alarm', listAlarms),
+  // After this error, a client that has a password goes on without it.
+  unary(pb.Auth.method.authenticate, 'auth/authenticate', () => Promise.reject(etcdError('authDisabled'))),
+  lasting(pb.Lock.method.lock, 'lock/lock', lock),
+  unary(pb.Lock.method.unlock, 'lock/unlock', unlock),
+  lasting(pb.Election.method.campaign, 'election/campaign', campaign),
+  unary(pb.Election.method.proclaim, 'election/proclaim', proclaim),
+  unary(pb.Election.method.leader, 'election/leader', findLeader),
+  lasting(pb.Election.method.observe, 'election/observe', observe),
+  unary(pb.Election.method.resign, 'election/resign', resign),
+  unary(pb.Health.method.check, null, checkHealth),
+  lasting(pb.Health.method.watch, null, watchHealth),
 ];
 
 function runStep(member: Member, step: Step, isSerializable = false) {

@@ -51,7 +51,7 @@ export function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer
   return Buffer.from(buffer, byteOffset, byteLength);
 }
 
-function toContent(bytes: Uint8Array): Content {
+export function toContent(bytes: Uint8Array): Content {
   const buffer = asBuffer(bytes);
   const text = isUtf8(buffer) ? buffer.toString() : null;
   if (text === null || CONTROL.test(text)) return { value: buffer.toString('latin1'), encoding: 'binary' };
@@ -60,9 +60,15 @@ function toContent(bytes: Uint8Array): Content {
   return { value: text, encoding: isJson ? 'json' : 'text' };
 }
 
-function toKey(key: Uint8Array): Bytes {
+export function toKey(key: Uint8Array): Bytes {
   if (key.length === 0) throw etcdError('emptyKey');
   return asBuffer(key).toString('latin1');
+}
+
+/** Returns a key that may be written. */
+export function checkKeyLength(key: Bytes): Bytes {
+  if (key.length > KEY_LIMIT_BYTES) throw etcdError('requestTooLarge');
+  return key;
 }
 
 export function toRange({ key, rangeEnd }: Keys): KeyRange {
@@ -110,8 +116,7 @@ function toBounds(min: bigint, max: bigint): Bounds | null {
 
 export function toPut(request: pb.PutRequest): PutStep {
   const { value, lease, ignoreValue, ignoreLease } = request;
-  const key = toKey(request.key);
-  if (key.length > KEY_LIMIT_BYTES) throw etcdError('requestTooLarge');
+  const key = checkKeyLength(toKey(request.key));
   if (ignoreValue && value.length > 0) throw etcdError('valueProvided');
   if (ignoreLease && lease !== 0n) throw etcdError('leaseProvided');
   return {

@@ -26,7 +26,7 @@ const PIECE_BYTES = 64 * 1024;
 /** The fields of a `ResponseOp`. */
 const RESPONSE_FIELDS = { get: 1, put: 2, delete: 3, txn: 4 } as const;
 
-function formatKey(key: Bytes): Buffer {
+export function formatKey(key: Bytes): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
@@ -165,7 +165,7 @@ function writeKeyValue(writer: Writer, field: number, item: KeyValue): void {
   writer.ldelim();
 }
 
-function formatContent({ value, encoding }: Content): Buffer {
+export function formatContent({ value, encoding }: Content): Buffer {
   if (encoding === null) return Buffer.from(JSON.stringify(value));
   return Buffer.from(value as string, encoding === 'base64' || encoding === 'binary' ? encoding : 'utf8');
 }

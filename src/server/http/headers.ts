@@ -9,13 +9,21 @@ import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
 
 /** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
 
-/** The maximum length of a key or an actor id, in UTF-8 bytes. Longer ones get 400. */
-export const KEY_LIMIT_BYTES = 1024;
+/** The maximum lengths of a key and of an actor id, in UTF-8 bytes. Longer ones get 400. */
+export const KEY_LIMIT_BYTES = 8192;
+const ID_LIMIT_BYTES = 1024;
+/** The default of Node.js, plus room for the two percent-encoded keys in the URL of a list. */
+export const HEADER_LIMIT_BYTES = 16 * 1024 + 2 * 3 * KEY_LIMIT_BYTES;
 
 const IDEMPOTENCY_KEY_LIMIT = 255;
 
 /** Returns the percent-decoded part of the path between `prefix` and `suffix`. It may contain unescaped slashes. */
-export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): string {
+export function parseKey(
+  request: FastifyRequest,
+  prefix: string,
+  suffix = '',
+  name: 'key' | 'id' = 'key',
+): string {
   const { url } = request;
   const end = url.indexOf('?');
   if (!url.startsWith(prefix))
@@ -27,22 +35,23 @@ export function parseKey(request: FastifyRequest, prefix: string, suffix = ''): 
   } catch {
     throw malformed(`the key ${JSON.stringify(encoded)} is not percent-encoded UTF-8`);
   }
-  return checkKey(key, 'key');
+  return checkKey(key, name);
 }
 
-/** Validates a key or an actor id, and returns it. `name` is what error messages call it: `key` or `id`. */
-export function checkKey(key: string, name: string): string {
-  if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${KEY_LIMIT_BYTES} bytes`);
+/** Validates a key or an actor id, and returns it. */
+export function checkKey(key: string, name: 'key' | 'id'): string {
+  const limit = name === 'key' ? KEY_LIMIT_BYTES : ID_LIMIT_BYTES;
+  if (key === '') throw malformed(`the ${name} is empty; it must have 1 to ${limit} bytes`);
   if (key === '.' || key === '..') {
     throw malformed(
       `the ${name} is ${JSON.stringify(key)}, which clients remove from URLs; choose another one`,
     );
   }
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short keys need no byte count.
-  if (3 * key.length <= KEY_LIMIT_BYTES) return key;
+  if (3 * key.length <= limit) return key;
   const bytes = Buffer.byteLength(key);
-  if (bytes <= KEY_LIMIT_BYTES) return key;
-  throw malformed(`the ${name} has ${bytes} bytes; at most ${KEY_LIMIT_BYTES} are allowed`);
+  if (bytes <= limit) return key;
+  throw malformed(`the ${name} has ${bytes} bytes; at most ${limit} are allowed`);
 }
 
 /** Parses the JSON body. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */

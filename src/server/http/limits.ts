@@ -2,6 +2,8 @@
 export type Limits = {
   /** The maximum size of a request body. Larger requests get 413. */
   readonly bodyBytes: number;
+  /** The maximum size of a request on the etcd port, as protobuf. It is etcd's default. */
+  readonly etcdRequestBytes: number;
   /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
   readonly openRequests: number;
   /**
@@ -36,6 +38,7 @@ export type Limits = {
 
 export const LIMITS: Limits = {
   bodyBytes: 1024 * 1024,
+  etcdRequestBytes: 1.5 * 1024 * 1024,
   openRequests: 10_000,
   unreadBytes: 128 * 1024 * 1024,
   requestsPerSecond: Number.POSITIVE_INFINITY,

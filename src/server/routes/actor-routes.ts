@@ -173,7 +173,7 @@ function parseTarget(request: FastifyRequest, suffix: string | null = null): Tar
   // Cut the `/actors/TYPE/` prefix from the raw URL instead of building it, because TYPE may be percent-encoded.
   const { url } = request;
   const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
-  return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`) };
+  return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`, 'id') };
 }
 
 function buildRepair(type: Repair | 'remove', target: Target, fields: object): ActorCall {

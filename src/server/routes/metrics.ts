@@ -15,7 +15,9 @@ import { listExpiries, type NodeCredentials } from '../http/credential-files.ts'
 import { addHistogram, type Observe } from './histogram.ts';
 
 /** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */
-const LATENCY_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+export const LATENCY_BUCKETS = [
+  0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+];
 
 const STEP_BUCKETS = [0.0001, 0.00025, ...LATENCY_BUCKETS.slice(0, -3)];
 /** Buckets for longer durations, such as calls to other services, or timers delayed by an outage. */
@@ -50,9 +52,13 @@ function getProcessRegistry(): Registry {
 /**
  * Creates the Prometheus registry, with the process metrics and the HTTP request metrics.
  * @param addOthers registers the store's own metrics
+ * @param etcdMetrics those of the etcd port
  */
-export function createMetrics(addOthers: (registry: Registry) => void): Metrics {
-  const registry = Registry.merge([getProcessRegistry()]);
+export function createMetrics(
+  addOthers: (registry: Registry) => void,
+  etcdMetrics = new Registry(),
+): Metrics {
+  const registry = Registry.merge([getProcessRegistry(), etcdMetrics]);
   addOthers(registry);
   const seconds = addHistogram(
     registry,

@@ -1,7 +1,7 @@
 import { type DescMethod, fromBinary, fromJson, type JsonValue, toBinary, toJson } from '@bufbuild/protobuf';
 import { type ChannelCredentials, Client, credentials, Metadata } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
-import { METHODS } from '../../../src/server/etcd/methods.ts';
+import { grpcPath, METHODS } from '../../../src/server/etcd/methods.ts';
 import { type Answer, askPlainly } from '../plain-request.ts';
 
 /** A message as the gateway writes it, or `{ code, message }` for an error. */
@@ -15,7 +15,11 @@ export class EtcdClient {
 
   constructor(url: string, proof: ChannelCredentials = credentials.createInsecure()) {
     this.url = url;
-    const options = { 'grpc.enable_http_proxy': 0, 'grpc.use_local_subchannel_pool': 1 };
+    const options = {
+      'grpc.enable_http_proxy': 0,
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.max_receive_message_length': -1,
+    };
     this.grpc = new Client(new URL(url).host, proof, options);
     onTestFinished(() => this.grpc.close());
   }
@@ -46,10 +50,10 @@ export class EtcdClient {
 }
 
 function describe(path: string) {
-  const rpc = METHODS.find((method) => method.path === path)?.rpc as DescMethod;
+  const rpc = METHODS.find((method) => (method.path ?? grpcPath(method.rpc)) === path)?.rpc as DescMethod;
   const { input, output } = rpc;
   return [
-    `/${rpc.parent.typeName}/${rpc.name}`,
+    grpcPath(rpc),
     (request: object) => Buffer.from(toBinary(input, fromJson(input, request as JsonValue))),
     (bytes: Buffer): Message => toJson(output, fromBinary(output, bytes), { useProtoFieldName: true }),
   ] as const;

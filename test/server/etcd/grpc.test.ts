@@ -19,7 +19,7 @@ function frame(message: Buffer, isCompressed = false, length = message.length): 
 
 async function start() {
   const node = new MemoryNode();
-  const limits = { drainMs: 0, bodyBytes: 1000 };
+  const limits = { drainMs: 0, etcdRequestBytes: 1000 };
   const server = await openEtcd(node, { host: '127.0.0.1', port: 0, log: createLogger('error'), limits });
   const session = connect(server.url);
   onTestFinished(() => {

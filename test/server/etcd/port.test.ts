@@ -1,13 +1,19 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
 import { get } from 'node:https';
 import { join } from 'node:path';
+import { duplexPair } from 'node:stream';
+import { connect as connectTls } from 'node:tls';
+import { fromBinary, fromJson, toBinary } from '@bufbuild/protobuf';
 import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
 import { openEtcd } from '../../../src/server/etcd/index.ts';
+import { asBuffer } from '../../../src/server/etcd/requests.ts';
+import { KV } from '../../../src/server/etcd/rpc_pb.ts';
 import type { Limits } from '../../../src/server/http/limits.ts';
 import { startNode } from '../../../src/server/index.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
@@ -37,10 +43,10 @@ async function start(limits: Partial<Limits> = {}, node = new MemoryNode()) {
   return { ...server, node, client: new EtcdClient(server.url) };
 }
 
-async function startServed() {
+async function startServed(...options: string[]) {
   const address = `127.0.0.1:${await freePorts(1)}`;
   return {
-    cluster: await EmbeddedCluster.start(['n1'], '--etcd', address),
+    cluster: await EmbeddedCluster.start(['n1'], '--etcd', address, ...options),
     client: new EtcdClient(`http://${address}`),
   };
 }
@@ -153,11 +159,11 @@ describe('streams', () => {
 
 describe('limits', () => {
   it('refuse large and malformed requests, and web pages, before they reach the store', async () => {
-    const { client, node, url } = await start({ bodyBytes: 100_000 });
+    const { client, node, url } = await start({ etcdRequestBytes: 100_000 });
     const tooLarge = { code: 3, message: 'etcdserver: request is too large' };
     for (const way of ['call', 'post'] as const) {
       expect(await client[way]('kv/put', { key, value: btoa('x'.repeat(130_000)) })).toMatchObject(tooLarge);
-      expect(await client[way]('kv/put', { key: btoa('x'.repeat(1025)) })).toMatchObject(tooLarge);
+      expect(await client[way]('kv/put', { key: btoa('x'.repeat(8193)) })).toMatchObject(tooLarge);
       expect((await client[way]('kv/txn', { compare: Array(129).fill({ key }) })).message).toMatch(
         'too many operations',
       );
@@ -285,6 +291,61 @@ it('returns a response of many slices unchanged, over gRPC and the gateway', asy
   expect(await client.post('kv/txn', request)).toMatchObject(response);
 });
 
+it('ends a range with a limit early when its values are large, in any order', async () => {
+  const { client, node } = await start();
+  const value = 'x'.repeat(9_000_000);
+  for (const name of ['a', 'c']) node.write(name, value);
+  for (const name of ['b', 'd']) node.write(name, 1);
+  const { input, output } = KV.method.range;
+  const list = (request: object) =>
+    new Promise((resolve) => {
+      const bytes = toBinary(input, fromJson(input, { ...ALL, ...request }));
+      const decode = (response: Buffer) => fromBinary(output, response);
+      client.grpc.makeUnaryRequest('/etcdserverpb.KV/Range', asBuffer, decode, bytes, (error, page) =>
+        resolve(error ?? [page?.kvs.map((kv) => asBuffer(kv.key)).join(''), page?.more, page?.count]),
+      );
+    });
+  expect(await list({ limit: 10_000 })).toEqual(['abc', true, 4n]);
+  expect(await list({ limit: 10_000, sort_target: 'CREATE' })).toEqual(['ac', true, 4n]);
+  expect(await list({})).toEqual(['abcd', false, 4n]);
+});
+
+it('is alive without a leader, but healthy and ready only if a linearizable read succeeds', async () => {
+  const { url, node, client } = await start();
+  const probe = (...paths: string[]) =>
+    Promise.all(paths.map(async (path) => (await sendPlainly(url + path, {})).resume().statusCode));
+  const paths = ['/health', '/readyz', '/health?serializable=true', '/livez'];
+  expect(await readText(await sendPlainly(`${url}/health`, {}))).toBe('{"health":"true","reason":""}');
+  expect(await probe(...paths)).toEqual([200, 200, 200, 200]);
+  expect(await once(client.open('/grpc.health.v1.Health/Watch').end({}), 'data')).toEqual([
+    { status: 'SERVING' },
+  ]);
+  node.failures = [{ code: 0, text: 'no majority answers' }];
+  expect(await probe('/readyz')).toEqual([503]);
+  node.state = { leader: null };
+  expect(await probe(...paths)).toEqual([503, 503, 200, 200]);
+  node.state = { leader: null, failure: 'the disk has failed' };
+  expect(await probe(...paths)).toEqual([503, 503, 503, 503]);
+});
+
+it('advertises the given URL, and counts its calls in the metrics', async () => {
+  const { cluster, client } = await startServed('--etcd-advertise', 'https://etcd.example:443');
+  expect((await client.call('cluster/member/list', {})).members).toMatchObject([
+    { clientURLs: ['https://etcd.example:443'] },
+  ]);
+  await client.call('kv/put', { key });
+  await client.post('kv/put', {});
+  await client.call('lock/lock', { name: key });
+  const metrics = await readText(await sendPlainly(`${cluster.url('n1')}/metrics`, {}));
+  for (const series of [
+    'requests_total{method="KV/Put",code="OK"} 1',
+    'requests_total{method="KV/Put",code="INVALID_ARGUMENT"} 1',
+    'requests_total{method="Lock/Lock",code="OK"} 1',
+    'request_duration_seconds_count{method="KV/Put"} 2',
+  ])
+    expect(metrics).toContain(`actorum_etcd_${series}`);
+});
+
 it('names the replacement of a call that it does not serve', async () => {
   const { client } = await start();
   const asIs = (bytes: Buffer) => bytes;
@@ -304,6 +365,7 @@ describe('access', () => {
     [{ authorize: () => true }, 'would bypass the authorize hook'],
     [{ etcd: '0.0.0.0:0' }, 'there is no TLS'],
     [{ etcdClientCa: 'ca.pem' }, 'needs etcd and tls.cert'],
+    [{ etcdAdvertise: 'n1:2379' }, 'one URL without a path'],
     [{ workload: 'lww-kv' }, 'only the Raft store'],
     [{ store: 'postgres://localhost/shop' }, 'only the Raft store'],
   ] as const)('a node does not start with %o', async (options, text) => {
@@ -348,6 +410,28 @@ describe('access', () => {
         ];
       };
       expect(await attempt(admitted)).toEqual([0, 200]);
+      const proof = [option('tls-ca', own.ca)];
+      for (const part of ['cert', 'key'] as const)
+        proof.push(option(`client-${part}`, admitted[part]).replace('--client', '--tls'));
+      const backUp = (...args: string[]) =>
+        runCommand(backupCommand, [`https://127.0.0.1:${port}`, join(cluster.directory, 'backup'), ...args]);
+      expect((await backUp(...proof)).stdout).toContain('has 1 key');
+
+      // A Go program that shares its TLS settings with an HTTP client speaks gRPC, whatever is negotiated.
+      const socket = connectTls({ ...admitted, ca: own.ca, port, ALPNProtocols: ['h2', 'http/1.1'] });
+      const [near, far] = duplexPair();
+      socket.pipe(far).pipe(socket);
+      const session = connectHttp2(url, { createConnection: () => near });
+      const headers = {
+        ':method': 'POST',
+        ':path': '/grpc.health.v1.Health/Check',
+        'content-type': 'application/grpc',
+      };
+      const [trailers] = await once(session.request(headers).end(Buffer.alloc(5)).resume(), 'trailers');
+      expect([socket.alpnProtocol, trailers['grpc-status']]).toEqual(['http/1.1', '0']);
+      socket.destroy();
+      session.destroy();
+
       expect(await attempt(own)).toEqual([14, 'refused']);
       expect(await attempt()).toEqual([14, 'refused']);
       expect((await new EtcdClient(url).call('kv/put', { key })).code).toBe(14);

@@ -387,6 +387,15 @@ describe('leases', () => {
   );
 });
 
+guarantee('a key may have 8 KiB, however it is encoded', async ({ follower, other, prefix }) => {
+  const key = prefix.padEnd(8192, '%');
+  const index = await follower.put(key, 1);
+  expect(await other.get(key)).toMatchObject({ index });
+  expect(await inspect(other, key)).toMatchObject({ key });
+  expect(await list(other, key)).toMatchObject([{ key }]);
+  await expect(follower.put(`${key}%`, 1)).rejects.toThrow(/8193 bytes|too large/);
+});
+
 describe('locks', () => {
   const isWaiting = (lock: Promise<unknown>) =>
     Promise.race([lock.then(() => false), sleepActive(WINDOW_MS).then(() => true)]);

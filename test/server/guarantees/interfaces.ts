@@ -107,11 +107,7 @@ function openHttp({ http }: Urls): Session {
         revoke: () => send('DELETE', `/leases/${id}`),
       };
     },
-    lock: (name, signal) =>
-      queueForLock(session, name, signal, async (token) => {
-        const { results, index } = await session.transact({ success: [{ type: 'get', prefix: `${name}/` }] });
-        return { key: results[0]?.items?.find(({ created }) => created < token)?.key, index };
-      }),
+    lock: (name, signal) => queueForLock(session, name, signal),
   };
   return session;
 }
@@ -233,18 +229,14 @@ function openGrpc({ etcd }: Urls): Session {
       const { ID } = await call('lease/grant', { TTL: ttlMs / 1000 });
       return { id: ID, renew: () => keepAlive(client, ID), revoke: () => call('lease/revoke', { ID }) };
     },
-    lock: (name, signal) =>
-      queueForLock(session, name, signal, async (token) => {
-        // The request of etcd's concurrency.Mutex.
-        const latest = {
-          sort_target: 'CREATE',
-          sort_order: 'DESCEND',
-          limit: 1,
-          max_create_revision: token - 1,
-        };
-        const { kvs, index } = await call('kv/range', { ...toRange({ prefix: `${name}/` }), ...latest });
-        return { key: kvs && decode(kvs[0].key), index };
-      }),
+    async lock(name, signal) {
+      const { id: lease } = await session.grant(LONG_MS);
+      const stream = client.open('lock/lock').end({ name: encode(name), lease });
+      signal?.addEventListener('abort', () => stream.cancel());
+      const [{ key }] = await once(stream, 'data', { signal });
+      const { kvs } = await call('kv/range', { key });
+      return { token: Number(kvs[0].create_revision), release: () => call('lock/unlock', { key }) };
+    },
   };
   return session;
 }
@@ -308,20 +300,13 @@ function toResult({ response_range: range, response_delete_range: deletion }: Me
   return { items, count: Number(range.count ?? 0) };
 }
 
-/**
- * HTTP and gRPC have no call for locks. Their users follow etcd's recipe, which relies on leases, revisions and watches.
- * @param findOlder returns a key of the lock that was created before the token, and the revision of that read
- */
-async function queueForLock(
-  session: Session,
-  name: string,
-  signal: AbortSignal | undefined,
-  findOlder: (token: number) => Promise<{ readonly key: string | undefined; readonly index: number }>,
-): Promise<Lock> {
+/** HTTP has no call for locks. Its users follow etcd's recipe, which relies on leases, revisions and watches. */
+async function queueForLock(session: Session, name: string, signal: AbortSignal | undefined): Promise<Lock> {
   const lease = await session.grant(LONG_MS);
   const token = await session.put(`${name}/${lease.id}`, null, lease.id);
   while (!signal?.aborted) {
-    const { key, index } = await findOlder(token);
+    const { results, index } = await session.transact({ success: [{ type: 'get', prefix: `${name}/` }] });
+    const key = results[0]?.items?.find(({ created }) => created < token)?.key;
     if (key === undefined) return { token, release: lease.revoke };
     const { changes } = await session.watch({ key }, index);
     await pollUntil(() => changes.length > 0 || signal?.aborted === true, 60_000);

@@ -125,6 +125,34 @@ describe('the client', () => {
     expect((await rival.transaction({ compare: [lock.isHeld] })).succeeded).toBe(true);
   });
 
+  it('takes a lock beside data with its prefix, and loses one whose key is overwritten', async () => {
+    const client = clientOf(['n2']);
+    const { id: lease } = await client.lease(LONG);
+    await client.put('users/17/profile', 1);
+    await client.put('users/17/42', 1, { lease });
+    await client.lock('users/17/orders', LONG);
+    const { isHeld, signal } = await client.lock('users/17', LONG);
+    await client.put((isHeld as { readonly key: string }).key, 'data');
+    expect((await client.transaction({ compare: [isHeld] })).succeeded).toBe(false);
+    await eventually(() => expect(signal.aborted).toBe(true));
+  });
+
+  it('gets a free lock although the node of its watch is silent', async () => {
+    const held = await clientOf(['n1']).lock('silent', LONG);
+    let silentStreams = 0;
+    const waiter = clientOf(['n2'], {
+      async fetch(url, init) {
+        const headers = { 'content-type': 'text/event-stream' };
+        if (new Headers(init?.headers).get('accept') !== headers['content-type']) return fetch(url, init);
+        silentStreams += 1;
+        return new Response(new ReadableStream(), { headers });
+      },
+    }).lock('silent', { ttlMs: 2 * TTL_MS.min });
+    await eventually(() => expect(silentStreams).toBe(1));
+    await held.release();
+    expect((await waiter).token).toBeGreaterThan(held.token);
+  });
+
   it('refuses the lock to a waiter whose key was deleted', async () => {
     const client = clientOf(['n2']);
     await client.lock('evicted', LONG);
@@ -183,6 +211,54 @@ describe('HTTP', () => {
 describe('gRPC', () => {
   const TTL = String(LONG_MS / 1000);
   const etcdOf = (id: string) => new EtcdClient(cluster.etcdUrl(id));
+
+  it('replicates a request of almost 1.5 MiB, and returns its value from a later write', async () => {
+    const request = { key: btoa('large'), value: btoa('\x01'.repeat(1.5 * 1024 * 1024 - 100)) };
+    await etcdOf('n2').call('kv/put', request);
+    const { prev_kvs: deleted } = await etcdOf('n3').call('kv/deleterange', {
+      key: request.key,
+      prev_kv: true,
+    });
+    expect(deleted?.[0].value === request.value).toBe(true);
+  });
+
+  /** Calls Lock at a node while the client library holds that lock, and waits until the call is queued. */
+  async function queueBehindClient(name: string, node: string) {
+    const held = await clientOf(['n1']).lock(name, LONG);
+    const etcd = etcdOf(node);
+    const { ID: lease } = await etcd.call('lease/grant', { TTL });
+    const key = btoa(`${name}/${BigInt(lease).toString(16)}`);
+    const request = { name: btoa(name), lease };
+    const waiter = etcd.open('lock/lock').end(request);
+    await eventually(async () => expect((await etcd.call('kv/range', { key })).count).toBe('1'));
+    return { held, key, request, waiter };
+  }
+
+  it('keeps a lock that a retry has won, when the first call ends later on another node', async () => {
+    const { held, key, request, waiter } = await queueBehindClient('retried', 'n3');
+    cluster.nodes.withholdLog('n3');
+    await held.release();
+    const etcd = etcdOf('n2');
+    expect(await etcd.call('lock/lock', request)).toMatchObject({ key });
+    expect(waiter.responses).toEqual([]);
+    waiter.cancel();
+    await sleepActive(WINDOW_MS);
+    cluster.nodes.heal();
+    await etcdOf('n3').call('kv/range', { key });
+    const rival = clientOf(['n1']).lock('retried', LONG);
+    expect(await Promise.race([rival, sleepActive(WINDOW_MS)])).toBeUndefined();
+    expect((await etcd.call('kv/range', { key })).count).toBe('1');
+    await etcd.call('lock/unlock', { key });
+    await rival;
+  });
+
+  it('refuses the lock to a waiter whose lease ends', async () => {
+    const { request, waiter } = await queueBehindClient('expired', 'n2');
+    await etcdOf('n1').call('lease/revoke', { ID: request.lease });
+    await eventually(() =>
+      expect(waiter.responses).toEqual([{ code: status.UNKNOWN, message: 'mutex: session is expired' }]),
+    );
+  });
 
   it('names the leader, and the address of each member', async () => {
     const etcd = etcdOf('n2');

@@ -175,7 +175,7 @@ describe('/kv', () => {
     ['PUT', '/kv/a', '{"a":9007199254740993}', {}, 'send it as a string'],
     ['PUT', '/kv/a', '1e999', {}, 'a number beyond'],
     ['PUT', '/kv/a', `${'['.repeat(600)}${']'.repeat(600)}`, {}, 'nested deeper'],
-    ['PUT', `/kv/${'x'.repeat(1025)}`, '1', {}, 'has 1025 bytes'],
+    ['PUT', `/kv/${'x'.repeat(8193)}`, '1', {}, 'has 8193 bytes'],
     ['PUT', '/kv/', '1', {}, 'the key is empty'],
     ['GET', '/kv/%ff', undefined, {}, '%ff'],
     ['GET', '/kv/%zz', undefined, {}, '%zz'],

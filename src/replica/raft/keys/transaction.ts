@@ -47,7 +47,12 @@ const PAST_COST = 100;
 const RESULT_LENGTH = 80;
 
 /** How a result leaves the node: as JSON or as bytes, of at most about this length. */
-export type ResultFormat = { readonly isJson: boolean; readonly maxLength: number };
+export type ResultFormat = {
+  readonly isJson: boolean;
+  readonly maxLength: number;
+  /** A read with a limit ends early, with `hasMore`, when the result has reached this length. */
+  readonly pageLength?: number;
+};
 export const JSON_RESULT: ResultFormat = { isJson: true, maxLength: MAX_RESULT_LENGTH };
 
 /** The keys and leases as they are before a transaction, and what else its evaluation depends on. */
@@ -270,6 +275,7 @@ class Draft {
 
   *#selectFirst(step: ReadStep): Sliced<Selection> {
     const needsValues = step.returns === 'values';
+    const pageLength = this.#pageLengthOf(step);
     const items: KeyValue[] = [];
     let count = 0;
     for (const [key, item] of this.#walk(step.range, step.revision)) {
@@ -278,7 +284,8 @@ class Draft {
       if (item === undefined) continue;
       count += 1;
       if (!isWithinBounds(item, step)) continue;
-      if (items.length === step.limit) return { items, hasMore: true, count: null };
+      const isFull = items.length > 0 && this.#length >= pageLength;
+      if (isFull || items.length === step.limit) return { items, hasMore: true, count: null };
       items.push(this.#addToResult(key, item, needsValues));
     }
     return { items, hasMore: false, count };
@@ -308,13 +315,25 @@ class Draft {
       hasMore = lastFirst.length > limit;
       this.#lengthen(weigh(ranked) - (hasMore ? weigh(lastFirst.pop() as Ranked) : 0));
     }
-    const items: KeyValue[] = [];
-    for (let last = lastFirst.pop(); last !== undefined && this.excess === null; last = lastFirst.pop()) {
-      yield costOf(last.key.length + sizeOf(last.item));
+    const sorted: Ranked[] = [];
+    for (let last = lastFirst.pop(); last !== undefined; last = lastFirst.pop()) {
+      yield costOf(last.key.length);
       this.#lengthen(-weigh(last));
-      items.push(this.#addToResult(last.key, last.item, step.returns === 'values'));
+      sorted.push(last);
     }
-    return { items: items.reverse(), hasMore, count };
+    const items: KeyValue[] = [];
+    for (const { key, item } of sorted.reverse()) {
+      yield costOf(sizeOf(item));
+      items.push(this.#addToResult(key, item, step.returns === 'values'));
+      if (this.excess !== null || this.#length >= this.#pageLengthOf(step)) break;
+    }
+    return { items, hasMore: hasMore || items.length < sorted.length, count };
+  }
+
+  /** A client that sets no limit does not expect a further page. */
+  #pageLengthOf({ limit }: ReadStep): number {
+    const { pageLength } = this.#setting.format;
+    return limit === undefined || pageLength === undefined ? Number.POSITIVE_INFINITY : pageLength;
   }
 
   *#count({ range, revision }: ReadStep): Sliced<number> {
