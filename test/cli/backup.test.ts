@@ -5,6 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { FORMAT } from '../../src/protocol/format.ts';
+import { chooseUnusedIndex } from '../../src/replica/raft/backup.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
 
@@ -46,7 +47,7 @@ const inbox = createMachine({
 const directory = mkdtempSync(join(tmpdir(), 'actorum-backup-'));
 const file = join(directory, 'backup.jsonl');
 const nodes: EmbeddedNode[] = [];
-const KEYS = ['a', 'a b', 'ü/\n\u2028', '\u{1f600}', '\uffff', 'k'.repeat(1024)];
+const KEYS = ['a', 'a b', 'ü/\n\u2028', '\u{1f600}', '\uffff', 'k'.repeat(8192)];
 let errors = '';
 let source: EmbeddedNode;
 /** Answers of the source before the backup, and the index of a write after it. */
@@ -146,7 +147,7 @@ it('no index of the old cluster names a write of a restored one, also after a re
 });
 
 it('two restores use different indexes, also if those of the backup have just jumped to the clock', async () => {
-  const index = Date.now() * 1000;
+  const index = chooseUnusedIndex(0, Date.now());
   const firstWrite = async () => {
     const target = await start();
     for (const part of [
@@ -159,6 +160,16 @@ it('two restores use different indexes, also if those of the backup have just ju
   const first = await firstWrite();
   expect(first).toBeGreaterThan(index);
   expect(await firstWrite()).toBeGreaterThan(first);
+});
+
+it.each([1970, 2025, 2027, 2053, 2200])('indexes rise and keep to 14 digits with a clock in %i', (year) => {
+  for (const used of [5, 8.9e13]) {
+    const first = chooseUnusedIndex(used, Date.UTC(year, 0));
+    const second = chooseUnusedIndex(used, Date.UTC(year, 0) + 1000);
+    expect(first).toBeGreaterThan(used + 2 ** 32);
+    expect(second - first).toBe(100_000);
+    expect(second).toBeLessThan(1e14);
+  }
 });
 
 it('refuses a cluster that has a key or an actor', async () => {

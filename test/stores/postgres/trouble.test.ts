@@ -200,9 +200,9 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   it('makes running workers join again after each start of the server, and skips indexes once', async () => {
     const { client, sql } = await workers(2, ACTORS, { logLevel: 'silent' });
     await sql("update $schema.store set server = 'an earlier one'");
-    const live = 'select from $schema.sessions where ended_at is null and last_index > 1e15';
+    const live = 'select from $schema.sessions where ended_at is null and last_index between 1e12 and 1e14';
     await expect.poll(() => sql(live), PATIENT).toHaveLength(2);
-    expect((await client.actor('register', 'a').send(write(1))).index).toBeGreaterThan(1e15);
+    expect((await client.actor('register', 'a').send(write(1))).index).toBeGreaterThan(1e12);
     expect(await sql('select cardinality(skipped), floor from $schema.store')).toEqual([
       { cardinality: 1, floor: '0' },
     ]);
@@ -234,7 +234,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       update store set server = 'earlier'`);
     const { index } = await (await worker({ store, storeSchema })).send('register', 'a', write(1));
     expect(index).toBeGreaterThan(2 ** 32);
-    expect(index).toBeLessThan(2 ** 53);
+    expect(index).toBeLessThan(1e14);
   });
 
   it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {

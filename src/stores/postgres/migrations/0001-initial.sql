@@ -279,8 +279,8 @@ begin
   if not found then return restoring; end if;
   if state.version > own_newest_format then return '"the cluster has moved to a newer format"'; end if;
   is_copy := coalesce(state.copy_id <> present_copy(), false);
-  -- The current time in microseconds, capped at the year 2112 so that a wrong clock cannot push indexes above 2^53.
-  clock := least(extract(epoch from clock_timestamp()) * 1000000, 4503599627370496);
+  -- The time since 2026 in ticks of 10 microseconds, as in chooseUnusedIndex. Indexes stay below 10^14.
+  clock := (extract(epoch from clock_timestamp()) - 1767225600) * 100000;
   if state.restore_time > clock_timestamp() - interval '10 seconds' then return restoring; end if;
   if state.restore_time is not null then perform abort_restore(); end if;
   perform end_leases(array(select session from sessions where lease is not null and process = own_process));
@@ -289,11 +289,11 @@ begin
     else coalesce((select last_index from sessions where session = known_session), 0) end;
   if state.server <> present_server() or (has_lost and state.floor <= known_index) then
     -- Skip ahead, because clients may have seen the indexes of lost commits, which must not be reused. New indexes
-    -- start at the time in microseconds. Indexes grow more slowly than that, so it exceeds all lost ones unless the
+    -- start at the time in ticks. Indexes grow more slowly than that, so it exceeds all lost ones unless the
     -- clock was set back. Two restores of the same backup also get different indexes this way.
     perform end_sessions(array(select session from sessions where ended_at is null));
     used := greatest(highest_index(), known_index);
-    first_index := case when clock > used then clock else used + 4294967296 + clock % 4294967296 end;
+    first_index := case when clock > used and clock < 9e13 then clock else used + 2 * 4294967296 + clock % 4294967296 end;
     update store set skipped = int8range(highest_index() + 1, first_index) || skipped[:15],
       floor = case when has_lost or is_copy then first_index else floor end where is_one;
   end if;
