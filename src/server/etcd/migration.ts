@@ -139,7 +139,7 @@ export class EtcdRestore {
     if (revision <= backupIndex)
       throw new Error(
         `etcd is at revision ${revision} and the backup at ${backupIndex}, so watchers would miss changes; create its data ` +
-          `directories with "etcdutl snapshot restore --bump-revision ${backupIndex} --mark-compacted" (docs/etcd.md)`,
+          `directories with "etcdutl snapshot restore --bump-revision ${backupIndex + 1} --mark-compacted" (docs/etcd.md)`,
       );
   }
 

@@ -91,7 +91,7 @@ function LeaseDetails({ name, id }: { readonly name: string; readonly id: string
     <Sheet title="Lease" name="lease" tools={<code>{id}</code>}>
       <Problem text={error?.status === 0 ? undefined : error?.message} />
       {lease ? (
-        <div class="details">
+        <div class="lease-facts">
           <progress max={lease.ttlMs} value={lease.remainingMs} aria-label="remaining time" />
           <p>
             Expires in <b>{spanText(lease.remainingMs)}</b> unless it is renewed. Its TTL is{' '}

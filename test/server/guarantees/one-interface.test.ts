@@ -117,7 +117,7 @@ describe('the client', () => {
     const held = await clientOf(['n3']).lock('cut', { ttlMs });
     const next = rival.lock('cut', LONG).then((lock) => ({ lock, wasTold: held.signal.aborted }));
     await sleepActive(1.25 * ttlMs);
-    expect(held.signal.aborted).toBe(false);
+    expect(held.signal.reason).toBeUndefined();
     cluster.nodes.isolate('n3');
     const { lock, wasTold } = await next;
     expect(wasTold).toBe(true);
