@@ -484,8 +484,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'every gRPC read is served locally',
     file: 'src/server/etcd/member.ts',
-    search: 'this.awaitReadable(isSerializable)',
-    replace: 'this.awaitReadable(true)',
+    search: 'this.awaitReadable(isSerializable);\n    return',
+    replace: 'this.awaitReadable(true);\n    return',
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'a node without a majority',
   },
@@ -524,6 +524,22 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'return queue.awaitDeparture(',
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'the third client keeps waiting',
+  },
+  {
+    name: 'a cancelled waiter releases the lock that its retry holds',
+    file: 'src/server/etcd/locks.ts',
+    search: "compare(own.key, 'written', own.written)",
+    replace: 'isQueued',
+    test: 'test/server/guarantees/one-interface.test.ts',
+    title: 'a retry has won',
+  },
+  {
+    name: 'an expired waiter gets the lock',
+    file: 'src/server/etcd/locks.ts',
+    search: '(await runIf(member, isQueued)).succeeded && ',
+    replace: '',
+    test: 'test/server/guarantees/one-interface.test.ts',
+    title: 'a waiter whose lease ends',
   },
   // A transaction takes the branch that its comparisons choose.
   {
