@@ -53,6 +53,7 @@ const PORTABLE = [
 
 /** Parts of those folders that run only in Node. */
 const NODE_ONLY = [
+  '^src/trace/run-trace\\.ts$',
   '^src/storage/files/',
   '^src/replica/open-disk\\.ts$',
   '^src/actors/step/actor-monitor\\.ts$',
