@@ -150,8 +150,10 @@ export function openState<V>(
   }
 
   function get(name: string): Json | undefined {
-    const { from, to } = versionsOf(table, name);
-    let record = engine.last(from, to);
+    const versions = versionsOf(table, name);
+    const { from } = versions;
+    // While this reader is open, each later checkpoint may add a version.
+    let record = engine.last(from, itemKey(versions, state.batch + 1));
     while (record !== null && !isValid(batchOf(record[0]), state)) record = engine.last(from, record[0]);
     return record === null ? undefined : readItemRecord(codec, record)?.[1];
   }

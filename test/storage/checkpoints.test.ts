@@ -77,6 +77,16 @@ describe('a checkpoint that takes many commits', () => {
     expect(shown(reader)).toEqual({ old: MANY });
   });
 
+  it('costs a reader of an earlier one no further search', () => {
+    const { engine, disk } = begun();
+    const reader = disk.openSnapshot() as SnapshotReader;
+    disk.checkpoint(at(2), items('new'), () => {});
+    finish(engine);
+    const last = vi.spyOn(engine, 'last');
+    expect(reader.get('item 1')).toBe('old');
+    expect(last).toHaveBeenCalledOnce();
+  });
+
   it('becomes visible only when it is complete', () => {
     const { engine, disk } = begun();
     disk.checkpoint(at(3), items('new'), () => {});
