@@ -158,15 +158,19 @@ export class HealthMonitor {
 
   /** Returns the total of `DeletedBytes` that the disks of all members have room for; undefined if none has a disk. */
   findDeletionLimit(): number | undefined {
-    const { peers, progress, log } = this.#host.replica.raft.snapshot.context;
     let lowest = this.#ownDeletionLimit();
-    for (const peer of peers) {
+    for (const peer of this.#host.replica.raft.snapshot.context.peers) {
       const { deletionLimit, appliedIndex = 0 } = this.#reportOf(peer) ?? {};
-      const needsSnapshot = Math.max(appliedIndex, progress[peer]?.match ?? 0) < log.base.index;
-      if (deletionLimit !== undefined && !needsSnapshot)
+      if (deletionLimit !== undefined && !this.#needsSnapshot(peer, appliedIndex))
         lowest = Math.min(lowest ?? deletionLimit, deletionLimit);
     }
-    return lowest;
+    // An elastic file system may report 2^63 free bytes, and followers accept only safe integers.
+    return lowest === undefined ? undefined : Math.min(lowest, Number.MAX_SAFE_INTEGER);
+  }
+
+  #needsSnapshot(peer: string, appliedIndex: number): boolean {
+    const { progress, log } = this.#host.replica.raft.snapshot.context;
+    return appliedIndex < log.base.index && (progress[peer]?.match ?? 0) < log.base.index;
   }
 
   /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
@@ -235,7 +239,10 @@ export class HealthMonitor {
     if (text === NOT_A_MEMBER) return replica.readGate.markRemoved();
     const message = v.safeParse(MESSAGE, parseJson(text));
     if (!message.success) return;
-    this.#reports.set(from, { report: message.output.report, heardMs: monotonicMs() });
+    const { report } = message.output;
+    // The limit includes a total of past deletions, which the snapshot will raise.
+    if (this.#needsSnapshot(from, report.appliedIndex)) report.deletionLimit = undefined;
+    this.#reports.set(from, { report, heardMs: monotonicMs() });
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
     if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);
