@@ -24,7 +24,12 @@ type AppliedStateHost = {
 /** How much of a snapshot a leader has sent to one follower. */
 export type SentSnapshot = { readonly items: number; readonly totalItems: number; readonly bytes: number };
 
-type AppliedEntries = { readonly entries: Entry[]; readonly results: Result[] };
+type AppliedEntries = {
+  readonly entries: Entry[];
+  readonly results: Result[];
+  /** The part of the cost that watches have caused. A restart does not repeat it, so it calls for no checkpoint. */
+  watchCost: number;
+};
 type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
 /** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
@@ -58,7 +63,7 @@ export class AppliedState {
   >();
   /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
-  #applied: AppliedEntries = { entries: [], results: [] };
+  #applied: AppliedEntries = { entries: [], results: [], watchCost: 0 };
 
   constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
     this.state = state;
@@ -78,7 +83,9 @@ export class AppliedState {
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return;
     let index = firstIndex;
     for (const entry of entries) {
-      yield 1;
+      const watchCost = this.state.keys.watches.takeCost();
+      this.#applied.watchCost += watchCost;
+      yield 1 + watchCost;
       const result = yield* this.state.applyEntry(index, entry);
       this.#applied.entries.push(entry);
       if (result !== null) this.#applied.results.push(result);
@@ -89,7 +96,7 @@ export class AppliedState {
   /** Returns the entries that were applied since the last call, and the results of their requests. */
   takeApplied(): AppliedEntries {
     const applied = this.#applied;
-    this.#applied = { entries: [], results: [] };
+    this.#applied = { entries: [], results: [], watchCost: 0 };
     return applied;
   }
 

@@ -454,8 +454,8 @@ export class RaftReplica {
 
   /** Answers the entries that the queue has applied, and counts their cost towards the next checkpoint. */
   #reportApplied(cost: number): void {
-    const { entries, results } = this.#state.takeApplied();
-    this.#extraCost += cost - entries.length;
+    const { entries, results, watchCost } = this.#state.takeApplied();
+    this.#extraCost += cost - watchCost - entries.length;
     if (entries.length === 0) return;
     const index = this.state.appliedIndex;
     this.report(results);

@@ -31,8 +31,8 @@ class Store {
     runToEnd(this.keys.apply(transactionOf(...steps), ++this.#index));
   }
 
-  compact(): void {
-    runToEnd(this.keys.apply({ type: 'compact', revision: this.keys.revision }, ++this.#index));
+  compact(revision: number | 'all' = this.keys.revision): void {
+    runToEnd(this.keys.apply({ type: 'compact', revision }, ++this.#index));
   }
 
   /** Writes a checkpoint, and forgets everything else, as after a snapshot. */
@@ -214,4 +214,33 @@ it('a watch gets a backlog and a large revision over many turns, and learns wher
   drain();
   expect(listSent()).toHaveLength(2500);
   expect(send.mock.calls.map(([, hasMore]) => hasMore)).toEqual([...Array(9).fill(true), false]);
+});
+
+it('a watch gets the latest revision if the history frees its values between two slices', () => {
+  const store = fill(20);
+  const turns: (() => void)[] = [];
+  const sink = { needsPrevious: true, isReady: () => true, send: vi.fn(), onCompacted: expect.unreachable };
+  store.items.onDamage = vi.fn();
+  store.write({ type: 'delete', range: ALL, returnsPrevious: false });
+  store.keys.watches.slicer.pace((run) => turns.push(run), 8);
+  store.keys.watches.open(ALL, store.keys.revision - 1, sink).resume();
+  store.compact('all');
+  for (const turn of turns) turn();
+  expect(store.items.onDamage).not.toHaveBeenCalled();
+  expect(sink.send.mock.calls.flatMap(([changes]) => changes)).toHaveLength(20);
+});
+
+it.each([false, true])('a transaction at the scan limit has one outcome (checkpoint: %s)', (isSaved) => {
+  const store = fill(1);
+  // Each comparison of this value counts as 1 MiB.
+  const content = { value: 'x'.repeat(2 ** 20 - 502), encoding: 'binary' } as const;
+  store.write({ type: 'put', key: 'large', content, lease: null, returnsPrevious: false });
+  store.write({ type: 'delete', range: rangeOfKey('k0'), returnsPrevious: false });
+  if (isSaved) store.reload();
+  const { revision } = store.keys;
+  const transaction = {
+    ...transactionOf(put('k0'), { type: 'get', range: rangeOfPrefix('k'), returns: 'keys', revision }),
+    compare: Array(257).fill({ range: rangeOfKey('large'), field: 'value', operator: '=', operand: content }),
+  };
+  expect(runToEnd(store.keys.apply(transaction, 99)).type).toBe('txn_ok');
 });

@@ -210,7 +210,12 @@ export class KeyHistory {
     }
   }
 
-  /** Reads the values of a change, whose revision must still be above `floor`. */
+  /** Whether a result of `between` is still valid. `release` replaces even changes above `floor`. */
+  has({ revision, block }: Link): boolean {
+    return revision > this.floor && block.number >= (this.#blocks[0]?.number ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Reads the values of a change that the history still has. */
   read(link: Link, withPrevious: boolean): KeyChange {
     const { revision, key } = link;
     const previous = withPrevious ? this.#readReplaced(link) : undefined;

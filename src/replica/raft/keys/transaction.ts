@@ -206,6 +206,7 @@ class Draft {
   readonly #written = sortedMap<KeyItem | undefined>();
   #length = 0;
   readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
+  #scanSeesWrites = false;
 
   constructor(setting: Setting) {
     this.#setting = setting;
@@ -339,6 +340,7 @@ class Draft {
   *#count({ range, revision }: ReadStep): Sliced<number> {
     let count = yield* this.#keys.count(range, revision);
     if (revision !== undefined) return count;
+    this.#scanSeesWrites = true;
     for (const [key, item] of this.#walkWritten(range)) {
       const stored = this.#keys.find(key);
       count += Number(item !== undefined) - Number(stored !== undefined);
@@ -409,7 +411,7 @@ class Draft {
    * Keys that earlier entries have deleted do not count for that, because each node passes different ones.
    */
   #pass(key: Bytes, item: KeyItem | undefined, needsValue: boolean): number {
-    if (item === undefined && !this.#written.has(key)) return costOf(key.length);
+    if (item === undefined && !(this.#scanSeesWrites && this.#written.has(key))) return costOf(key.length);
     const valueBytes = needsValue ? sizeOf(item) : 0;
     const scanned = this.#scannedBytes;
     scanned.total += SCANNED_KEY_BYTES + valueBytes;
@@ -422,6 +424,7 @@ class Draft {
   /** Begins a scan. One at a named revision does not see the writes of the transaction. */
   #walk(range: KeyRange, revision?: number): Iterable<KeyEntry> {
     this.#scannedBytes.current = 0;
+    this.#scanSeesWrites = revision === undefined;
     const stored = this.#keys.walk(range, revision);
     if (revision !== undefined || this.writes.length === 0) return stored;
     return merged([this.#walkWritten(range), stored]);

@@ -58,6 +58,7 @@ export class KeyWatches {
   readonly #ofRanges = new Set<Watcher>();
   #published = 0;
   #size = 0;
+  #comparisons = 0;
 
   constructor(history: () => KeyHistory) {
     this.#history = history;
@@ -101,6 +102,13 @@ export class KeyWatches {
     this.#postpone(postponed);
   }
 
+  /** Returns what `publish` has spent on comparing keys with ranges since the last call, as `Sliced` counts it. */
+  takeCost(): number {
+    const cost = Math.floor(MATCH_COST * this.#comparisons);
+    this.#comparisons = 0;
+    return cost;
+  }
+
   /** Lets each watch catch up by itself, after the history has moved on by more than one small entry. */
   resynchronize(): void {
     this.#postpone([this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]));
@@ -122,6 +130,7 @@ export class KeyWatches {
       if (cost > SLICE_COST) return null;
       const watchers = [...(this.#ofKeys.get(link.key) ?? [])];
       for (const watcher of this.#ofRanges) if (isInRange(watcher.range, link.key)) watchers.push(watcher);
+      this.#comparisons += this.#ofRanges.size;
       cost += MATCH_COST * (1 + this.#ofRanges.size + watchers.length);
       if (watchers.length === 0) continue;
       const change = history.read(
@@ -176,7 +185,7 @@ export class KeyWatches {
     let through = this.#published;
     let bytes = 0;
     for (const link of history.between(after, through)) {
-      if (history !== this.#history() || history.floor > after) return [];
+      if (history !== this.#history() || !history.has(link)) return [];
       if (bytes >= BATCH_BYTES && link.revision !== changes.at(-1)?.revision) {
         through = link.revision - 1;
         break;
