@@ -7,7 +7,15 @@ import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { RESTORE, StorageError } from '../storage-error.ts';
 import { ADVICE, syncDirectory } from './journal-file.ts';
-import { decodeKey, encodeBound, encodeKey, explainReadError, outOfOrder, verifyOrder } from './lmdb-keys.ts';
+import {
+  encodeBound,
+  encodeKey,
+  explainReadError,
+  KEY_ENCODER,
+  outOfOrder,
+  requireKey,
+  verifyOrder,
+} from './lmdb-keys.ts';
 
 /**
  * Checks the file of an LMDB database before it is opened. LMDB maps the file into memory and does not verify it: a
@@ -268,10 +276,9 @@ export class LmdbEngine implements Engine<Bytes> {
     return [last, value];
   }
 
-  *range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
+  range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
     this.#verifyKeysBefore(from);
-    for (const [key, value] of verifyOrder(this.#walk(from, { values: true }), { from, to }))
-      yield [key, value as Bytes];
+    return verifyOrder(this.#walk(from, { values: true }), { from, to }) as Iterable<readonly [Key, Bytes]>;
   }
 
   *keys(from: Key, to: Key): Iterable<Key> {
@@ -287,17 +294,20 @@ export class LmdbEngine implements Engine<Bytes> {
 
   /** Yields the records from a place to one end of the database. */
   *#walk(from: Key, { values = false, reverse = false } = {}): Iterable<readonly [Key, Bytes?]> {
-    const options = { start: encodeBound(from), reverse };
-    let reached = options.start;
+    const start = encodeBound(from);
+    const options = reverse ? { start, end: LOWEST, reverse, values } : { start, values };
+    let reached: Key | null = null;
     try {
-      for (const found of values ? this.#db.getRange(options) : this.#db.getKeys(options)) {
-        const isKey = Buffer.isBuffer(found);
-        reached = isKey ? found : found.key;
-        yield isKey ? [decodeKey(reached)] : [decodeKey(reached), found.value];
+      for (const found of this.#db.getRange(options)) {
+        reached = requireKey(values ? found.key : found);
+        yield values ? [reached, found.value] : [reached];
       }
       // A cursor also stops at a damaged key of length zero.
-      const [end] = this.#db.getKeys({ reverse: !reverse, limit: 1 });
-      const isAtEnd = end === undefined ? this.usedBytes === 0 : end.compare(reached) !== (reverse ? -1 : 1);
+      const [end] = this.#db.getKeys(
+        reverse ? { start: LOWEST, limit: 1 } : { end: LOWEST, reverse: true, limit: 1 },
+      );
+      const isAtEnd =
+        end === undefined ? this.usedBytes === 0 : !isAhead(requireKey(end), reached, from, reverse);
       if (!isAtEnd) throw outOfOrder(from);
     } catch (error) {
       throw explainReadError(error);
@@ -379,12 +389,15 @@ type Stats = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | '
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 
+/** By default, lmdb-js leaves out the keys below 5 if it has a key encoder. */
+const LOWEST = encodeBound('');
+
 const OPTIONS: RootDatabaseOptions & { overlappingSync: boolean; noSubdir: boolean } = {
   // Completes both syncs before it reports a commit.
   overlappingSync: false,
   noSubdir: false,
-  keyEncoding: 'binary',
-  encoding: 'binary',
+  keyEncoder: KEY_ENCODER as RootDatabaseOptions['keyEncoder'],
+  encoder: { encode: (value: Bytes) => value, decode: copyValue },
   // Starts a transaction at once for each batch.
   eventTurnBatching: false,
   cache: false,
@@ -415,4 +428,17 @@ function wasCutShort({ code }: NativeError, file: string): boolean {
 function failureOf({ code, message }: NativeError): DiskFailure {
   const kind = FULL.has(code) ? 'full' : 'io';
   return { kind, text: `${message}; ${ADVICE[kind]}` };
+}
+
+/** Whether a cursor that began at `from` has yet to pass a key. `reached` is the last one that it has returned. */
+function isAhead(key: Key, reached: Key | null, from: Key, reverse: boolean): boolean {
+  if (reverse) return key < (reached ?? from);
+  return reached === null ? key >= from : key > reached;
+}
+
+/** Copies a value out of the buffer that lmdb-js reuses. Small ones go to Node's pool, which spares an allocation. */
+function copyValue({ buffer, byteOffset, length }: Bytes): Buffer {
+  const copy = Buffer.allocUnsafe(length);
+  copy.set(new Uint8Array(buffer, byteOffset, length));
+  return copy;
 }

@@ -26,14 +26,26 @@ export function encodeBound(key: Key): Buffer {
   return Buffer.from(key || '\0', 'latin1');
 }
 
-/** @throws StorageError if the key is damaged */
-export function decodeKey(bytes: Buffer): Key {
-  const end = bytes.length - SUFFIX_BYTES;
-  const key = bytes.toString('latin1', 0, end);
-  if (bytes[end] === 0 && bytes.readUInt32BE(end + 1) === hash(0, key)) return key;
-  const whole = bytes.toString('latin1');
-  if (BARE_KEYS.has(whole)) return whole;
-  throw damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
+/** Lets lmdb-js return verified keys without a buffer for each. It returns an error instead of throwing within a cursor. */
+export const KEY_ENCODER = {
+  writeKey(key: Buffer, target: Buffer, start: number): number {
+    target.set(key, start);
+    return start + key.length;
+  },
+  readKey(bytes: Buffer, start: number, end: number): Key | Error {
+    const suffix = end - SUFFIX_BYTES;
+    const key = bytes.toString('latin1', start, suffix);
+    if (suffix >= start && bytes[suffix] === 0 && bytes.readUInt32BE(suffix + 1) === hash(0, key)) return key;
+    const whole = bytes.toString('latin1', start, end);
+    if (BARE_KEYS.has(whole)) return whole;
+    return damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
+  },
+};
+
+/** Takes a result of `readKey`. @throws StorageError if the key is damaged */
+export function requireKey(found: unknown): Key {
+  if (typeof found !== 'string') throw found;
+  return found;
 }
 
 /**
