@@ -31,17 +31,18 @@ const NodeBuffer = globalThis.Buffer as typeof Buffer | undefined;
  * @param headBytes leaves so much room, up to 255 bytes, at the start of a result in bytes
  */
 export function pack(value: Json, headBytes = 0): string | Uint8Array {
+  if (!hasLongString(value)) return JSON.stringify(value);
   const positions: number[] = [];
   const strings: Uint8Array[] = [];
   let position = -1;
-  const rest = mapStrings(value, (text) => {
+  const json = JSON.stringify(value, (_name, text: unknown) => {
+    if (typeof text !== 'string') return text;
     position += 1;
     if (text.length < LONG || !isBytes(text)) return text;
     positions.push(position);
     strings.push(NodeBuffer?.from(text, 'latin1') ?? Uint8Array.from(text, (unit) => unit.charCodeAt(0)));
     return '';
   });
-  const json = JSON.stringify(rest);
   if (strings.length === 0) return json;
   const bytes: Uint8Array = packr.pack(
     [json, positions, strings] satisfies Packed,
@@ -58,42 +59,45 @@ export function unpack(bytes: Uint8Array, start = 0): Json | undefined {
   try {
     if (bytes[start] !== PACKED_MARK) return JSON.parse(decodeText(bytes, start)) as Json;
     const [json, positions, strings] = packr.unpack(bytes, { start }) as Packed;
-    let position = -1;
-    let taken = 0;
-    const value = mapStrings(JSON.parse(json) as Json, (text) => {
-      position += 1;
-      return position === positions[taken] ? decodeBytes(strings[taken++] as Uint8Array) : text;
-    });
-    return taken === strings.length ? value : undefined;
+    const root = [JSON.parse(json) as Json];
+    const cursor = { positions, strings, position: 0, taken: 0 };
+    putBack(root, cursor);
+    return cursor.taken === strings.length ? root[0] : undefined;
   } catch {
     return undefined;
   }
 }
 
-/** Replaces the strings of a value, in the order of its JSON text. It copies only the parts that change. */
-function mapStrings(value: Json, replace: (text: string) => string): Json {
-  if (typeof value === 'string') return replace(value);
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) {
-    let copy: Json[] | undefined;
-    for (let i = 0; i < value.length; i += 1) {
-      const element = mapStrings(value[i], replace);
-      if (element === value[i]) continue;
-      copy ??= value.slice();
-      copy[i] = element;
-    }
-    return copy ?? value;
+function hasLongString(value: Json): boolean {
+  const unseen: object[] = [];
+  const isLong = (member: unknown) => {
+    if (typeof member === 'object' && member !== null) unseen.push(member);
+    return typeof member === 'string' && member.length >= LONG;
+  };
+  for (let parent: object | undefined = [value]; parent !== undefined; parent = unseen.pop()) {
+    if (Array.isArray(parent)) {
+      if (parent.some(isLong)) return true;
+    } else for (const name in parent) if (isLong((parent as Record<string, Json>)[name])) return true;
   }
-  const members = value as { readonly [name: string]: Json };
-  let copy: { [name: string]: Json } | undefined;
-  for (const name in members) {
-    const before = members[name] as Json;
-    const member = mapStrings(before, replace);
-    if (member === before) continue;
-    copy ??= { ...members };
-    copy[name] = member;
+  return false;
+}
+
+type Cursor = { readonly positions: Packed[1]; readonly strings: Packed[2]; position: number; taken: number };
+
+/** Puts the long strings into a value that was just parsed. It counts the strings in the order of the JSON text. */
+function putBack(parent: object, cursor: Cursor): void {
+  const isList = Array.isArray(parent);
+  const members: unknown[] = isList ? parent : Object.values(parent);
+  let names: string[] | undefined;
+  for (let i = 0; i < members.length; i += 1) {
+    const member = members[i];
+    if (typeof member === 'object' && member !== null) putBack(member, cursor);
+    if (typeof member !== 'string' || cursor.position++ !== cursor.positions[cursor.taken]) continue;
+    if (!isList) names ??= Object.keys(parent);
+    (parent as Record<string | number, Json>)[names?.[i] ?? i] = decodeBytes(
+      cursor.strings[cursor.taken++] as Uint8Array,
+    );
   }
-  return copy ?? value;
 }
 
 function decodeText(bytes: Uint8Array, start: number): string {

@@ -41,6 +41,11 @@ type Basics = [written: number, value: Json, created: number, version: number];
 /** What a scan finds. It also reports deleted keys that it passes, so that it can pause between any number of them. */
 export type KeyEntry = readonly [key: Bytes, item: KeyItem | undefined];
 
+/** Returns the key in an item's name. `join` copies it, because V8 compares a slice of a string much more slowly. */
+export function keyIn(name: string): Bytes {
+  return [name.charAt(STRING_KEYS.length), name.slice(STRING_KEYS.length + 1)].join('');
+}
+
 export function encodeKey({ written, value, created, version, lease, encoding }: KeyState): KeyItem {
   if (lease === null && encoding === null) return [written, value, created, version];
   return [written, value, created, version, lease, encoding];
@@ -91,7 +96,7 @@ export function walkKeys(items: ItemReader, range: KeyRange): Iterable<KeyEntry>
 
 function* walkRange(items: ItemReader, range: KeyRange): Iterable<KeyEntry> {
   for (const found of walk<KeyItem>(items, STRING_KEYS + commonPrefix(range), STRING_KEYS + range.from)) {
-    const key = found[0].slice(STRING_KEYS.length);
+    const key = keyIn(found[0]);
     if (!isInRange(range, key)) return;
     yield [key, found[1]];
   }

@@ -26,6 +26,7 @@ import {
   encodeKey,
   INLINE_BYTES,
   type KeyItem,
+  keyIn,
   leaseOf,
   loadKey,
   STRING_KEYS,
@@ -279,7 +280,7 @@ export class KeyStore {
     if (before === undefined && after === undefined) return;
     this.#replace(name, before, after);
     if (!name.startsWith(STRING_KEYS)) return;
-    const key = name.slice(STRING_KEYS.length);
+    const key = keyIn(name);
     const lease = leaseOf(after);
     if (lease !== null && lease !== leaseOf(before))
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
@@ -299,7 +300,7 @@ export class KeyStore {
     if (before === undefined && item !== undefined) this.#items.add(name, item, { isCached: true });
     else this.#items.set(name, item);
     if (!isString) return;
-    const key = name.slice(STRING_KEYS.length);
+    const key = keyIn(name);
     moveKey(this.#items, key, leaseOf(before), leaseOf(after));
     if (before === undefined) this.#spans.count(key, 1);
     if (after === undefined) this.#spans.count(key, -1);

@@ -154,8 +154,9 @@ type Branch = {
 };
 type Leaf = Exclude<Step, Transaction>;
 
-function flatten(step: Leaf | Branch): Leaf[] {
-  return step.type === 'txn' ? step.steps.flatMap(flatten) : [step];
+function flatten(step: Leaf | Branch): readonly Leaf[] {
+  if (step.type !== 'txn') return [step];
+  return step.steps.every((one) => one.type !== 'txn') ? step.steps : step.steps.flatMap(flatten);
 }
 
 const ORDERS = { '=': [0], '!=': [-1, 1], '<': [-1], '>': [1] };
