@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { ServerCredentials } from '@grpc/grpc-js';
 import type { Registry } from 'prom-client';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
@@ -51,17 +52,20 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const limits = { ...LIMITS, ...options.limits };
   const { unread = new UnreadBudget(limits) } = options;
   const calls = new Calls(new Member(node), limits, log, auditLog, unread);
-  const sockets = new Set<Socket>();
+  const sockets = new Map<string, Socket>();
   const gateway = createGateway(calls, limits, unread);
-  const grpc = createGrpcServer(calls);
+  const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
   const listener = createListener(tls, limits, (socket, isHttp2) => {
-    if (isHttp2) grpc.accept(socket);
+    // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.
+    if (sockets.has(peerOf(socket))) sockets.set(peerOf(socket), socket);
+    if (isHttp2) grpc.injectConnection(socket);
     else gateway.emit('connection', socket);
   });
   listener.maxConnections = limits.connections;
   listener.on('connection', (socket) => {
-    sockets.add(socket);
-    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(socket));
+    const peer = peerOf(socket);
+    sockets.set(peer, socket);
+    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(peer));
   });
   listener.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
     // A TCP probe closes its connection before the handshake.
@@ -70,11 +74,11 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const close = async () => {
     listener.close();
     calls.endStreams();
-    grpc.close();
+    grpc.destroy();
     await pollUntil(() => calls.open === 0, limits.requestMs);
     gateway.close();
     await pollUntil(() => sockets.size === 0, limits.drainMs);
-    for (const socket of sockets) socket.destroy();
+    for (const socket of sockets.values()) socket.destroy();
   };
   await once(listener.listen(port, host), 'listening').catch(async (error) => {
     await close();
@@ -87,6 +91,10 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
     metrics: calls.metrics.registry,
     close,
   };
+}
+
+function peerOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress}:${remotePort}`;
 }
 
 function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {
