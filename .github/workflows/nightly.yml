@@ -38,5 +38,8 @@ jobs:
         run: |
           ln -s /opt/micromamba/envs/interop/bin/kube-apiserver /usr/local/bin/
           apt-get install -y --no-install-recommends nginx patroni python3-etcd
+          # The move back needs etcdutl, which came with etcd 3.5.
+          curl -fsSL https://github.com/etcd-io/etcd/releases/download/v3.5.21/etcd-v3.5.21-linux-amd64.tar.gz |
+            tar -xz -C /usr/local/bin --strip-components=1 --wildcards '*/etcd' '*/etcdutl'
       - run: npm ci
       - run: npm run ${{ matrix.script }}
