@@ -119,6 +119,10 @@ describe('tokens', () => {
     ['a admin\n read', 'the token in line 2 is empty'],
     ['"" admin', 'the token in line 1 is empty'],
     ['undefined admin', 'the token in line 1 is empty'],
+    ['$K8S_TOKEN admin', 'the token in line 1 is empty'],
+    ['"$(token)" admin', 'the token in line 1 is empty'],
+    ['{{token}} admin', 'the token in line 1 is empty'],
+    ['a read\na admin', 'line 2 repeats a token with another permission'],
     ['$METRICS_TOKEN read', 'the token in line 1 is empty'],
   ])('refuses a token file with %j', async (text, problem) => {
     server = await startServer();
