@@ -150,10 +150,11 @@ describe.each(STORES)('on %s', (store) => {
   });
 
   it.runIf(SOAK || store === STORES.at(-1))(
-    'lets a promise finish before a planned stop, and ends the executor with a killed node',
+    'lets a promise finish after SIGHUP and before a planned stop, and ends the executor with a killed node',
     async () => {
       await send('bystander/payer', 'WAIT');
       await expect.poll(() => listStarts('payer'), PATIENCE).toHaveLength(1);
+      process.kill(listStarts('payer')[0] as number, 'SIGHUP');
       expect(await nodes.stop(owner)).toBe(0);
       nodes.run(owner, ...options);
       await nodes.ready(owner);

@@ -51,6 +51,8 @@ process.disconnect = ignore;
 // A service manager may signal all processes. The user's handlers must run only after the node has drained this one.
 interceptSignal('SIGTERM', delayMessages);
 interceptSignal('SIGINT', delayMessages);
+// SIGHUP tells the node to reload its credentials, which must not interrupt any invocation.
+process.on('SIGHUP', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
 startWatchdog({ pingsFd: PINGS_FD, answersFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
