@@ -1,3 +1,4 @@
+import type { Observable } from 'rxjs';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../../machines/durable/changes.ts';
 import type { JsonText } from '../../machines/json.ts';
 import type { ActorOperation, ClientOutcome } from '../../machines/operations.ts';
@@ -111,6 +112,8 @@ export type ChangeSink = {
   progress(index: number): boolean;
   /** Adds a listener. `drain` fires when the sink can accept more data; `close` fires when the client disconnects. */
   on(event: 'drain' | 'close', listener: () => void): unknown;
+  /** Emits just before the client must reconnect with current credentials. The store then reports its `progress`. */
+  readonly expiry?: Observable<void> | undefined;
   /**
    * Closes the stream after flushing buffered data. The client then reconnects. `destroy` also closes the stream, but
    * without flushing.

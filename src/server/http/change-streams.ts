@@ -1,4 +1,5 @@
 import {
+  EMPTY,
   finalize,
   map,
   merge,
@@ -20,7 +21,7 @@ import type { ServedNode } from '../../stores/raft/served-node.ts';
 type ChangeSource = Pick<ServedNode, 'actors' | 'status'>;
 
 /** The part of an HTTP response that a stream uses. It disconnects a client that stops reading. */
-export type EventSink = {
+export type EventSink = Pick<ChangeSink, 'expiry'> & {
   readonly destroyed: boolean;
   /** Returns false when the writer should wait for `drain`, which never comes after the end. */
   write(text: string): boolean;
@@ -52,6 +53,7 @@ export function asEvents(response: EventSink, cursorOf: (index: number) => strin
       return write(`${first}\nid: ${cursorOf(index)}\n\n`);
     },
     on: (event, listener) => response.on(event, listener),
+    expiry: response.expiry,
     end: () => response.end(),
     destroy: () => response.destroy(),
   };
@@ -141,7 +143,7 @@ export class ChangeStreams {
     this.#size += 1;
     merge(
       this.#observeChanges(key).pipe(tap((change) => stream.offer(change))),
-      this.#keepAlives.pipe(tap(() => stream.keepAlive())),
+      merge(this.#keepAlives, response.expiry ?? EMPTY).pipe(tap(() => stream.keepAlive())),
       this.#ends.pipe(tap(() => response.end())),
     )
       .pipe(takeUntil(closed))

@@ -41,10 +41,11 @@ export class KeyStreams {
       },
       onCompacted: () => response.destroy(),
     });
-    const beats = this.#beats.subscribe((goesOn) => {
-      if (!goesOn) response.end();
-      else if (hasRoom && watch.isSynced) hasRoom = events.progress(this.#node.status().revision);
-    });
+    const reportProgress = () => {
+      if (hasRoom && watch.isSynced) hasRoom = events.progress(this.#node.status().revision);
+    };
+    const beats = this.#beats.subscribe((goesOn) => (goesOn ? reportProgress() : response.end()));
+    beats.add(response.expiry?.subscribe(reportProgress));
     response.on('drain', () => {
       hasRoom = true;
       watch.resume();

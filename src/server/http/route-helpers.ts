@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Subject } from 'rxjs';
 import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
@@ -109,12 +110,15 @@ export function beginEvents(
     'x-accel-buffering': 'no',
     ...headers,
   });
+  const expiry = new Subject<void>();
   onStreamExpiry(reply, () => {
+    // On a busy node, the index of the last keep-alive may have left the history already.
+    expiry.next();
     // Other clients of server-sent events ignore this field, and reconnect as after any end.
     sink.write('reconnect: now\n\n');
     sink.end();
   });
-  return sink;
+  return Object.assign(sink, { expiry });
 }
 
 /**

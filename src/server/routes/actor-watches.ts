@@ -158,6 +158,7 @@ function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
       resume = listener;
       return sink.on(event, () => isDeciding || listener());
     },
+    expiry: sink.expiry,
     fail,
     end: () => sink.end(),
     destroy: () => sink.destroy(),
@@ -277,6 +278,7 @@ export async function watchMany(
         if (event === 'close') closers.set(actor, listener);
         else onDrain = listener;
       },
+      expiry: response.expiry,
       schedule: (decide) => turns.schedule(decide),
       fail(error) {
         refuse(actor, toHttpError(error));

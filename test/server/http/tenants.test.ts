@@ -221,6 +221,29 @@ describe('streams', () => {
     expect((await poll).body.text).toContain('must be authorized again');
   });
 
+  it.skipIf(onPostgres())(
+    'end with the latest index, because an earlier one may have left the history',
+    async () => {
+      const tokenFile = writeTemporary('ann read\nbob write');
+      const limits = { streamMs: 50, keepAliveMs: 600_000 };
+      const { url, ask, reload } = await startGuardedNode({ machines, tokenFile, limits });
+      const headers = { ...bearer('ann'), ...STREAM };
+      const body = '{"actors":[{"type":"order","id":"quiet"}]}';
+      const streams = await Promise.all([
+        sendPlainly(`${url}/kv?prefix=quiet`, { headers }),
+        sendPlainly(`${url}/actors/order/quiet`, { headers }),
+        sendPlainly(`${url}/actors`, { method: 'POST', headers, body }),
+      ]);
+      const { index } = (await ask('bob', 'PUT /actors/order/busy', {})).body;
+      writeFileSync(tokenFile, 'bob write');
+      await reload();
+      for (const stream of streams) {
+        const [, last] = /(\d+)\n\nreconnect/.exec(await readText(stream)) ?? [];
+        expect(Number(last)).toBeGreaterThanOrEqual(index);
+      }
+    },
+  );
+
   it('leave connections for probes and requests when all their slots are taken', async () => {
     const { url, ask } = await startGuardedNode({ machines, limits: { streams: 2, connections: 6 } });
     const open = () => sendPlainly(`${url}/actors/order/1`, { headers: STREAM });
