@@ -7,6 +7,7 @@ import {
   enqueueActions,
   fromCallback,
   fromPromise,
+  sendParent,
   sendTo,
   spawnChild,
   stopChild,
@@ -164,6 +165,58 @@ describe('events', () => {
     await reaches({ context: { got: [1] } });
   });
 
+  it('a stopped attempt sends nothing through the refs that it took from later steps', async () => {
+    const attempts: Any[][] = [];
+    const decide = fromPromise(async ({ input: parent, system }: Any) => {
+      parent.send({ type: 'SHARE' });
+      const [emitted, notified]: Any[] = await Promise.all([
+        new Promise((resolve) => parent.on('SHARED', resolve)),
+        new Promise((resolve) => parent.subscribe(resolve)),
+      ]);
+      const { context, children } = parent.getSnapshot();
+      attempts.push([
+        emitted.self,
+        notified.context.list[0],
+        context.map.get(0),
+        context.frozen.self,
+        children.relay,
+        children.relay.getSnapshot().context.self,
+        system.get('relay'),
+      ]);
+      return new Promise(() => {});
+    });
+    const relay = machine({
+      id: 'relay',
+      context: ({ self }: Any) => ({ self }),
+      on: { ROWS: { actions: sendParent(({ event }) => event) } },
+    });
+    const share = [
+      assign(({ self }) => ({ list: [self], map: new Map([[0, self]]), frozen: Object.freeze({ self }) })),
+      emit(({ self }) => ({ type: 'SHARED', self })),
+    ];
+    const { actor, reaches } = await serve(
+      machine({
+        invoke: { src: decide, input: ({ self }: Any) => self },
+        initial: 'alone',
+        states: {
+          alone: {},
+          shared: {
+            invoke: { id: 'relay', systemId: 'relay', src: relay },
+            on: { SHARE: { actions: share } },
+          },
+        },
+        on: { SHARE: { target: '.shared', actions: share }, ROWS: { actions: collect } },
+      }),
+    );
+    await expect.poll(() => attempts.length, PATIENT).toBe(1);
+    await actor.pause();
+    await actor.resume();
+    await expect.poll(() => attempts.length, PATIENT).toBe(2);
+    for (const [attempt, refs] of attempts.entries())
+      for (const [at, ref] of refs.entries()) ref.send({ type: 'ROWS', rows: [{ attempt, at }] });
+    await reaches({ context: { got: range(7).map((at) => ({ attempt: 1, at })) } });
+  });
+
   it('a callback gets the event of a timer that came due before its restart', async () => {
     const received: unknown[] = [];
     const src = fromCallback(({ receive }) => receive(({ type }) => received.push(type)));
@@ -231,6 +284,16 @@ describe('exports', () => {
     await copy.create(await actor.export());
     expect((await copy.send({ type: 'CANCEL' })).value).toBe('cancelled');
     expect((await actor.getSnapshot())?.value).toBe('shipping');
+  });
+
+  it('an export may be larger than an event or an input', async () => {
+    const text = 'x'.repeat(3_900_000);
+    const authorize: Authorize = ({ headers }) => !headers.denied;
+    const { actor, client, ask } = await serve(machine({ context: { text } }), { authorize });
+    const copy = await client.actor('t', 'copy').create(await actor.export());
+    expect(copy.context.text).toHaveLength(text.length);
+    expect((await ask('PUT', '/actors/t/b', { input: text })).status).toBe(413);
+    expect((await ask('PUT', '/actors/t/b', text, { denied: 'yes' })).status).toBe(403);
   });
 
   it('every value survives an export through the client, rich JSON and plain JSON, unless it is edited', async () => {

@@ -220,7 +220,7 @@ export class Attempts {
       startLogic: () => {
         // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
         self.on('*', (event) => this.#reportProgress(attempt, event));
-        actor.refs.connect(live, self, () => isAbandoned(attempt));
+        actor.refs.connect(live, self);
         if (source.isPromise) xstate.identify(self, child.key, child.key);
         return xstate.startWork(self, logic);
       },

@@ -1,4 +1,5 @@
 import type { AnyEventObject, Observer } from 'xstate';
+import { isFields } from '../../protocol/values.ts';
 import { replaceObjects } from '../../util/containers.ts';
 import { refusing } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
@@ -9,6 +10,7 @@ type Watcher = {
   /** The key of the watched child, or undefined if the top-level actor is watched. */
   readonly key: string | undefined;
   readonly observer: Partial<Observer<unknown> & { emit(event: AnyEventObject): void }>;
+  readonly view?: AttemptView | undefined;
 };
 
 /**
@@ -27,13 +29,12 @@ export class CommittedRefs {
    * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
    * change the copy throw instead.
    * @param self the invoked child that is running in `live`. Its emitted events reach listeners in all copies
-   * @param isAbandoned whether the attempt of `self` may no longer send events
    */
-  connect(live: LiveActor, self?: xstate.Actor, isAbandoned = () => false): void {
-    const guard = <T>(value: T) => (isAbandoned() ? sendThrough(live, value) : value);
+  connect(live: LiveActor, self?: xstate.Actor): void {
+    const view = self && new AttemptView(live);
     const refuse = (method: string) =>
       refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
-    const listAll = () => guard(live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root)));
+    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
     xstate.redirectSystem(live.root, listAll, refuse);
     self?.on('*', (event) => this.#emit(self.sessionId, event));
     // An invocation can run for days, and must not keep an old row of its actor in memory.
@@ -43,7 +44,10 @@ export class CommittedRefs {
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
         const latest = (this.#latest ?? live).findActor(key);
-        if (latest !== undefined && actor !== self) return guard(xstate.snapshotOf(latest));
+        if (latest !== undefined && actor !== self) {
+          const current = xstate.snapshotOf(latest);
+          return view === undefined || latest === actor ? current : view.showSnapshot(current);
+        }
         const own = xstate.snapshotOf(actor);
         const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
         // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
@@ -55,14 +59,14 @@ export class CommittedRefs {
       const subscribe = (next?: unknown, error?: unknown, complete?: unknown) => {
         const observer = (typeof next === 'object' ? next : { next, error, complete }) as Watcher['observer'];
         const snapshot = getSnapshot();
-        if (snapshot.status === 'active') return this.#watch({ key, observer });
+        if (snapshot.status === 'active') return this.#watch({ key, observer, view });
         if (snapshot.status === 'done') observer.complete?.();
         if (snapshot.status === 'error') observer.error?.(snapshot.error);
         return { unsubscribe() {} };
       };
       const on = (type: string, listener: (event: AnyEventObject) => void) => {
         const emit = (event: AnyEventObject) =>
-          type === '*' || type === event.type ? listener(event) : undefined;
+          type === '*' || type === event.type ? listener(live.withOwnRefs(event)) : undefined;
         return this.#watch({ key, observer: { emit } });
       };
       Object.assign(actor, { getSnapshot, getPersistedSnapshot, subscribe, on, stop: refuse('stop') });
@@ -86,7 +90,8 @@ export class CommittedRefs {
         if (watcher.key !== key || !this.#watchers.has(watcher)) continue;
         if (kind === 'complete' || kind === 'error') this.#watchers.delete(watcher);
         try {
-          watcher.observer[kind]?.(value as never);
+          const snapshot = kind === 'next' ? watcher.view?.showSnapshot(value as xstate.Snapshot) : undefined;
+          watcher.observer[kind]?.((snapshot ?? value) as never);
         } catch (error) {
           onError(error);
         }
@@ -104,14 +109,44 @@ export class CommittedRefs {
   }
 }
 
-/** Makes the refs within a value send through `live`. They belong to a later step's copy, which knows no attempt. */
-function sendThrough<T>(live: LiveActor, value: T): T {
-  return replaceObjects(value, (one) => {
-    if (live.addressOf(one) === undefined) return one;
-    const ref = one as xstate.Actor;
-    return Object.create(ref, {
-      send: { value: (event: AnyEventObject) => live.relay(undefined, ref, event) },
-      getSnapshot: { value: () => sendThrough(live, ref.getSnapshot()) },
-    });
-  });
+/** Whether an object of a committed step contains a ref. All attempts share the result of one traversal. */
+const refHolders = new WeakMap<object, boolean>();
+
+/**
+ * Shows one attempt the values of later steps with its own refs, so that it cannot send through them once it has been
+ * abandoned. Refs are replaced as they are read: each of 1,000 attempts may read a snapshot that has 1,000 of them.
+ */
+class AttemptView {
+  readonly #live: LiveActor;
+  #shown: WeakMap<object, object> | undefined;
+
+  constructor(live: LiveActor) {
+    this.#live = live;
+  }
+
+  showSnapshot(snapshot: xstate.Snapshot): xstate.Snapshot {
+    // Searching `children` would create a ref for each child.
+    if (isFields(snapshot.children)) refHolders.set(snapshot, true).set(snapshot.children, true);
+    return this.#show(snapshot);
+  }
+
+  #show<T>(value: T): T {
+    if (typeof value !== 'object' || value === null || !this.#holdsRef(value)) return value;
+    this.#shown ??= new WeakMap();
+    if (!this.#shown.has(value)) this.#shown.set(value, this.#wrap(value));
+    return this.#shown.get(value) as T;
+  }
+
+  #holdsRef(value: object): boolean {
+    if (!refHolders.has(value))
+      refHolders.set(value, replaceObjects(value, (one) => this.#live.addressOf(one) ?? one) !== value);
+    return refHolders.get(value) === true;
+  }
+
+  #wrap(value: object): object {
+    // A proxy cannot change what a collection or a frozen object returns.
+    const isOpaque = value instanceof Map || value instanceof Set || Object.isFrozen(value);
+    if (isOpaque || this.#live.addressOf(value) !== undefined) return this.#live.withOwnRefs(value);
+    return new Proxy(value, { get: (holder, name) => this.#show(Reflect.get(holder, name)) });
+  }
 }

@@ -511,18 +511,34 @@ export class LiveActor implements xstate.SystemHost, Refs {
     });
   }
 
-  /** Returns the first ref seen with this `sessionId`. Refs are held weakly, because a callback may run for days. */
+  /** Returns this copy's one ref with this `sessionId`. Refs are held weakly, because a callback may run for days. */
   #remember(ref: Actor, [name]: Address): object {
     this.#later ??= new Map();
     // Without its row, a copy decodes refs to its own children as remote ones, which have no snapshot.
-    const remote = name === this.name && !(ADDRESS in ref) ? undefined : this.#remote?.get(ref.sessionId);
+    const isChild = name === this.name && !(ADDRESS in ref);
+    const remote = isChild ? undefined : this.#remote?.get(ref.sessionId);
     const known = remote ?? this.#later.get(ref.sessionId)?.deref();
     if (known !== undefined) return known;
-    this.#later.set(ref.sessionId, new WeakRef(ref));
+    const own = this.#redirect(ref, isChild);
+    this.#later.set(ref.sessionId, new WeakRef(own));
     if (this.#later.size % SWEEP_EVERY === 0)
       for (const [sessionId, weak] of this.#later)
         if (weak.deref() === undefined) this.#later.delete(sessionId);
-    return ref;
+    return own;
+  }
+
+  /** Wraps the ref of another copy, so that it sends through this one. */
+  #redirect(ref: Actor, isChild: boolean): Actor {
+    const overrides = {
+      send: (event: AnyEventObject) => this.relay(undefined, ref, event),
+      ...(isChild && { system: this.root.system }),
+    };
+    const own = new Proxy(ref, {
+      get: (_, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : ref, name),
+      set: (_, name, value) => Reflect.set(overrides, name, value),
+    });
+    if (isChild) this.#onRef?.(own);
+    return own;
   }
 
   /**

@@ -78,7 +78,8 @@ export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 /** A route handler. It returns the response body, or sends the response itself and returns `reply`. */
 export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 
-type Handlers = { readonly [method in Method]?: Handler };
+export type Handlers = { readonly [method in Method]?: Handler };
+type BodyLimits = { readonly [method in Method]?: number };
 type NeededRights = { readonly [method in Method]?: Rights | null };
 
 /** Maps admin routes to the `action` that is passed to the `authorize` hook. Unlisted routes use `operate`. */
@@ -99,16 +100,16 @@ const ACTIONS: {
  * check and the application's `authorize` hook run automatically before its handler.
  * @param rights the rights required for each method; null makes a method public. Default: `read` for
  *   GET, otherwise `write`
- * @param bodyLimit the maximum body size in bytes; overrides the node's limit
+ * @param bodyLimits the maximum body size in bytes for each method; overrides the node's limit
  */
 export function addResource(
   routes: RouteContext,
   url: string,
   handlers: Handlers,
   rights?: NeededRights,
-  bodyLimit?: number,
+  bodyLimits?: BodyLimits,
 ): void {
-  add(routes, url, handlers, rights, bodyLimit, (needed) => async (request) => {
+  add(routes, url, handlers, rights, bodyLimits, (needed) => async (request) => {
     routes.authorize(request, needed);
     await routes.bindHook(request)?.({ action: ACTIONS[url] ?? 'operate' });
   });
@@ -123,10 +124,10 @@ export function addClientResource(
   url: string,
   handlers: Handlers,
   rights?: NeededRights,
-  bodyLimit?: number,
+  bodyLimits?: BodyLimits,
 ): void {
   routes.clientRoutes.set(url, handlers);
-  add(routes, url, handlers, rights, bodyLimit, (needed) => (request, _reply, done) => {
+  add(routes, url, handlers, rights, bodyLimits, (needed) => (request, _reply, done) => {
     routes.authorizeClient(request, needed);
     done();
   });
@@ -137,12 +138,13 @@ function add(
   url: string,
   handlers: Handlers,
   rights: NeededRights | undefined,
-  bodyLimit: number | undefined,
+  bodyLimits: BodyLimits | undefined,
   check: (needed: Rights) => onRequestHookHandler,
 ): void {
   const methods = Object.keys(handlers) as Method[];
   for (const method of methods) {
     const needed = rights?.[method] === undefined ? (method === 'GET' ? 'read' : 'write') : rights[method];
+    const bodyLimit = bodyLimits?.[method];
     app.route({
       method,
       url,

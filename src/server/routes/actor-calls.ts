@@ -24,6 +24,8 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
 
 /** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
+/** The same for an import. It exceeds `MAX_ROW_LENGTH`, and still fits in one message between nodes. */
+export const MAX_IMPORT_LENGTH = 4 * 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
 /** Marks an actor ref in a snapshot. In other JSON it is only data, until the actor is exported and imported. */
@@ -51,7 +53,7 @@ export async function callActor(
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
   const field = given.type === 'send' ? 'event' : 'state' in given ? 'state' : 'input';
-  const encoded = field in given ? encodeField(actors, given[field as keyof ActorCall], field) : null;
+  const encoded = field in given ? encodeField(actors, given, field) : null;
   const parsed =
     type.schemas === null
       ? null
@@ -345,18 +347,18 @@ export function checkState(state: unknown): void {
   if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
 }
 
-function encodeField(actors: ActorService, value: unknown, field: string): string {
+function encodeField(actors: ActorService, call: ActorCall, field: string): string {
   let text: string;
   try {
-    text = actors.types.codec.encode(value, (path) => field + path);
+    text = actors.types.codec.encode(call[field as keyof ActorCall], (path) => field + path);
   } catch (error) {
     throw malformed((error as Error).message);
   }
-  return checkLength(text, field);
+  return checkLength(text, field, call.type === 'import' ? MAX_IMPORT_LENGTH : MAX_EVENT_LENGTH);
 }
 
-function checkLength(text: string, field: string): string {
-  if (text.length <= MAX_EVENT_LENGTH) return text;
-  const problem = `the ${field} has ${text.length} characters; at most ${MAX_EVENT_LENGTH} are allowed`;
+function checkLength(text: string, field: string, limit = MAX_EVENT_LENGTH): string {
+  if (text.length <= limit) return text;
+  const problem = `the ${field} has ${text.length} characters; at most ${limit} are allowed`;
   throw new HttpError(413, ERROR.malformedRequest, problem);
 }

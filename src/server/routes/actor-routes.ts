@@ -25,7 +25,8 @@ import {
   parseQuery,
   wantsEvents,
 } from '../http/headers.ts';
-import { addClientResource, addResource, type RouteContext } from '../http/route-context.ts';
+import { LIMITS } from '../http/limits.ts';
+import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
 import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import {
@@ -34,6 +35,7 @@ import {
   callActor,
   checkState,
   checkStatus,
+  MAX_IMPORT_LENGTH,
   readActor,
   readExport,
   requireType,
@@ -62,7 +64,7 @@ export function addActorRoutes(routes: RouteContext): void {
       audit: (entry, operation) => routes.audit(request, entry, operation),
     };
   };
-  addClientResource(routes, `${PREFIX}:type/*`, {
+  const forOneActor: Handlers = {
     GET: (request, reply) => {
       const caller = buildCaller(request);
       if (matchSuffix(request, ['history']) !== null) return history(caller, request, reply);
@@ -90,8 +92,11 @@ export function addActorRoutes(routes: RouteContext): void {
         reply,
       );
     },
-    PUT: (request, reply) => {
+    PUT: async (request, reply) => {
       const target = parseTarget(request);
+      // Only an import can be this long, so no other client gets to occupy the node with parsing it.
+      if (String(request.body).length > LIMITS.bodyBytes)
+        await routes.bindHook(request)?.({ action: 'operate' });
       const body = parseRichBody(request);
       if (isFields(body) && 'snapshot' in body)
         return change(buildCaller(request), { type: 'import', ...target, state: body }, request, reply);
@@ -101,7 +106,8 @@ export function addActorRoutes(routes: RouteContext): void {
     },
     DELETE: (request, reply) =>
       change(buildCaller(request), { type: 'remove', ...parseTarget(request) }, request, reply),
-  });
+  };
+  addClientResource(routes, `${PREFIX}:type/*`, forOneActor, {}, { PUT: MAX_IMPORT_LENGTH });
   addClientResource(routes, `${PREFIX}:type`, {
     GET: (request, reply) => list(routes, buildCaller(request), request, reply),
     POST: (request) => repairAll(buildCaller(request), request),
@@ -121,7 +127,7 @@ export function addActorRoutes(routes: RouteContext): void {
       },
     },
     { POST: 'read' },
-    WATCH_BODY_BYTES,
+    { POST: WATCH_BODY_BYTES },
   );
   addResource(routes, '/outbox', {
     GET: async (request, reply) => {
