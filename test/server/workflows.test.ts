@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import {
   type AnyStateMachine,
@@ -145,6 +146,33 @@ describe('events', () => {
       .toMatchObject({ context: { got: [1, 2] } });
   });
 
+  it('an instance of an unregistered class arrives as it was sent, unless it is a handle', async () => {
+    class Batch {
+      rows = [1, 2];
+    }
+    class Cursor extends Batch {
+      #position = 0;
+      advance() {
+        return ++this.#position;
+      }
+    }
+    const parts = [new Batch(), new Cursor(), Object.assign(new EventEmitter(), { rows: [1, 2] })];
+    const src = fromCallback(({ sendBack }) => {
+      sendBack({ type: 'PARTS', parts });
+      for (const { rows } of parts) rows.length = 0;
+    });
+    const received: unknown[] = [];
+    await serve(
+      machine({
+        invoke: { src },
+        on: { PARTS: { actions: ({ event }: Any) => received.push(...event.parts) } },
+      }),
+    );
+    await expect.poll(() => received[0], PATIENT).toStrictEqual(new Batch());
+    expect(received[1]).toBe(parts[1]);
+    expect(received[2]).toBe(parts[2]);
+  });
+
   it.each(['a timeout', 'a pause'])('an attempt sends nothing after %s', async (reason) => {
     const parents: Any[] = [];
     const decide = fromPromise(({ input }) => {
@@ -284,6 +312,17 @@ describe('exports', () => {
     await copy.create(await actor.export());
     expect((await copy.send({ type: 'CANCEL' })).value).toBe('cancelled');
     expect((await actor.getSnapshot())?.value).toBe('shipping');
+  });
+
+  it('code with a first version refuses an export from before it, for the root and for a child', async () => {
+    const versioned = { version: '2', meta: { migrate: { '': (snapshot: object) => snapshot } } };
+    const build = (root = {}, child = {}) =>
+      machine({ ...root, invoke: { id: 'c', src: 'c' } }, { c: machine({ id: 'c', ...child }) });
+    const { actor, client, restart } = await serve(build());
+    const exported = await actor.export();
+    await restart({ t: build(versioned), u: build({ id: 'u' }, versioned) });
+    await expect(client.actor('t', 'b').create(exported)).rejects.toThrow('an import runs no migration');
+    await expect(client.actor('u', 'b').create(exported)).rejects.toThrow('c.snapshot.actorum.version');
   });
 
   it('an export may be larger than an event or an input', async () => {

@@ -1,5 +1,5 @@
 import { isError, isRejection, markRejection } from './error-fields.ts';
-import type { Codec, Refs } from './values.ts';
+import { type Codec, hasOnlyPublicFields, type Refs } from './values.ts';
 
 /** What one object held at the time of a capture. */
 type Contents = {
@@ -17,7 +17,7 @@ type Contents = {
  * lose classes and the identity of constants.
  */
 export class Capture<T> {
-  /** False if the value has an instance of an unregistered class, whose changes cannot be undone. */
+  /** False if the value has an instance of an unregistered class, whose changes may not be undone. */
   readonly isComplete: boolean = true;
   readonly #value: T;
   readonly #contents = new Map<unknown, Contents>();
@@ -26,13 +26,16 @@ export class Capture<T> {
     this.#value = value;
     const objects = new Set<object>(isData(value) ? [value] : []);
     for (const object of objects) {
+      let contents: Contents;
       try {
-        const contents = readContents(object, codec);
-        this.#contents.set(object, contents);
-        for (const part of contents.parts) if (isData(part)) objects.add(part);
+        contents = readContents(object, codec);
       } catch {
         this.isComplete = false;
+        if (!isRecord(object)) continue;
+        contents = readFields(object);
       }
+      this.#contents.set(object, contents);
+      for (const part of contents.parts) if (isData(part)) objects.add(part);
     }
   }
 
@@ -69,6 +72,18 @@ function isData(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !('sessionId' in value && 'getSnapshot' in value);
 }
 
+/** Reports whether an instance is only data in public fields. The copy of a handle, such as a socket, would not work. */
+function isRecord(instance: object): boolean {
+  if (Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance) return false;
+  return (
+    Object.getOwnPropertySymbols(instance).length === 0 &&
+    Object.values(Object.getOwnPropertyDescriptors(instance)).every(
+      (field) => 'value' in field && typeof field.value !== 'function',
+    ) &&
+    hasOnlyPublicFields(Object.getPrototypeOf(instance).constructor ?? Object)
+  );
+}
+
 /** @throws Unstorable for an instance of an unregistered class */
 function readContents(object: object, codec: Codec): Contents {
   const prototype = Object.getPrototypeOf(object);
@@ -81,7 +96,7 @@ function readContents(object: object, codec: Codec): Contents {
   return readEncoded(object, codec);
 }
 
-/** Reads a plain object or an error. No getter runs. */
+/** Reads the own fields of an object. No getter runs. */
 function readFields(object: object): Contents {
   const describe = (name: PropertyKey) => Object.getOwnPropertyDescriptor(object, name) as PropertyDescriptor;
   const names = Reflect.ownKeys(object);

@@ -384,7 +384,7 @@ function classOf(given: Class | CustomClass): Class {
   return typeof given === 'function' ? given : given?.class;
 }
 
-function hasOnlyPublicFields(given: Class): boolean {
+export function hasOnlyPublicFields(given: Class): boolean {
   if (CONTAINERS.some((container) => given.prototype instanceof container)) return false;
   for (let one = given; typeof one === 'function'; one = Object.getPrototypeOf(one))
     if (/this\.#|[cC]lassPrivateField|__private(?:Add|Get)/.test(Function.prototype.toString.call(one)))

@@ -100,7 +100,8 @@ class Exporter {
       ? xstate.activeNodes(snapshot).flatMap(({ invoke }) => invoke)
       : [];
     const own = omitUndefined({
-      version: (machine === null ? unread?.version : live.versionOf(actor, machine)) || undefined,
+      // An empty version is written too. Without one, an import assumes that the snapshot fits the current code.
+      version: machine === null ? unread?.version : live.versionOf(actor, machine),
       order: xstate.saveOrder(snapshot),
       unlisted: unlessEmpty(unlisted.map((child) => this.#persistChild(child))),
       stopped: unlessEmpty(invokes.map(({ id }) => id).filter((id) => !xstate.childrenOf(actor)[id])),
