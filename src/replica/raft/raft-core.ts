@@ -60,6 +60,10 @@ export class RaftCore {
     return this.#outlet.isClear;
   }
 
+  get isTermDurable(): boolean {
+    return this.#outlet.isTermDurable;
+  }
+
   start(input: RaftInput): void {
     this.actor.start(input);
   }
@@ -157,6 +161,10 @@ export class Outlet {
   /** True if no effect is waiting for a disk sync. */
   get isClear(): boolean {
     return this.#queue.isClear;
+  }
+
+  get isTermDurable(): boolean {
+    return this.#queue.isDurable(this.#voteSync);
   }
 
   /** True once the disk has failed. No further effects are passed to the host after that. */

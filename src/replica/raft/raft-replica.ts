@@ -478,6 +478,8 @@ export class RaftReplica {
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
   #forward(to: string, message: Parameters<RequestsHost['send']>[1]): void {
     if (to === this.#id) return this.#take({ ...message, from: to });
+    // A sole voter leads before its term is durable, and may finish queued work then. The response counts as lost.
+    if (message.type === 'forward.response' && !this.#core.isTermDurable) return;
     if (message.type !== 'forward.request') return this.#send(to, message);
     const reads = markForwarded(this.raft.snapshot.context, message.term, message.reads);
     this.#send(to, reads === message.reads ? message : { ...message, reads });
