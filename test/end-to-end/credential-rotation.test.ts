@@ -56,12 +56,10 @@ async function follow(client: Cluster, hasKeys: boolean) {
     error: (error) => Object.assign(ofActor, { error }),
   });
   if (!hasKeys) return [ofActor];
-  client
-    .watch('count')
-    .subscribe({
-      next: ({ value = 0 }) => ofKey.counts.push(value),
-      error: (error) => Object.assign(ofKey, { error }),
-    });
+  client.watch('count').subscribe({
+    next: ({ value = 0 }) => ofKey.counts.push(value),
+    error: (error) => Object.assign(ofKey, { error }),
+  });
   await expect.poll(() => ofKey.counts, PATIENT).toEqual([0]);
   return [ofActor, ofKey];
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { TraceRecord } from '../../src/trace/format.ts';
+import { TRACE_VERSION, type TraceRecord } from '../../src/trace/format.ts';
 import { RunTrace } from '../../src/trace/run-trace.ts';
 
 beforeEach(() => {
@@ -58,7 +58,14 @@ test('what comes last comes out without anything after it', () => {
 });
 
 const header = (startedAtMs: number) =>
-  JSON.stringify({ format: 'actorum-trace', version: 1, ran: 'node', nodes: [], charts: [], startedAtMs });
+  JSON.stringify({
+    format: 'actorum-trace',
+    version: TRACE_VERSION,
+    ran: 'node',
+    nodes: [],
+    charts: [],
+    startedAtMs,
+  });
 const dropped = (t: number) => JSON.stringify({ kind: 'dropped', t, count: 5 });
 
 function taken(lines: readonly (readonly [string, string])[]): TraceRecord[] {

@@ -123,9 +123,10 @@ class Node {
   #openDisk(): SnapshotReader {
     const disk = this.#disk;
     const sorted = [...disk].sort(([a], [b]) => (a < b ? -1 : 1));
-    const reader: Pick<SnapshotReader, 'get' | 'scan' | 'close'> = {
+    const reader: Pick<SnapshotReader, 'get' | 'scan' | 'readAll' | 'close'> = {
       get: (name) => disk.get(name),
       scan: (prefix, from) => sorted.filter(([name]) => name.startsWith(prefix) && name >= from),
+      readAll: () => [sorted],
       close() {},
     };
     return reader as SnapshotReader;
