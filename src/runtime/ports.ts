@@ -102,6 +102,12 @@ export type Disk = {
 
 export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined];
 
+/**
+ * A scan yields this while it sorts long names. It looks like a removed item, but has no place in the order. The reader
+ * keeps what it has sorted, so a new scan from the same place gets further.
+ */
+export const STILL_SORTING: ScannedItem<never> = ['', undefined];
+
 /** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;

@@ -112,7 +112,12 @@ export function following(table: TableName, name: string | null): KeyRange {
  */
 export function namesFrom(table: TableName, prefix: string, first: string): KeyRange {
   const beginning = (name: string) => table + nameField(name).slice(0, KEPT_BYTES);
-  return { from: beginning(first), to: `${beginning(prefix)}\xff` };
+  return { from: beginning(first), to: endOf(beginning(prefix)) };
+}
+
+/** The upper end of the keys with this beginning. It may end within an escaped unit, whose last two bytes can be 255. */
+export function endOf(beginning: string): Key {
+  return `${beginning}\xff\xff\xff`;
 }
 
 /** The keys of a table are in the order of their names, except among those for which this returns the same text. */

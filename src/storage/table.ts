@@ -1,10 +1,12 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import type { ScannedItem, SnapshotReader, StateChange } from '../runtime/ports.ts';
+import { type ScannedItem, type SnapshotReader, STILL_SORTING, type StateChange } from '../runtime/ports.ts';
+import { type SortedMap, sortedMap } from '../util/sorted-map.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import {
   batchOf,
   describeKey,
+  endOf,
   following,
   itemKey,
   type KeyRange,
@@ -23,6 +25,8 @@ import { isValid, type Superblock, type Tally, type Validity } from './superbloc
 const CHUNK_BYTES = 128 * 1024;
 /** What a skipped record counts for, besides its size. */
 const SKIPPED_BYTES = 64;
+/** A scan sorts so many long names at a time, which takes as long as passing `cost` removed items. */
+const SORT_STEP = { names: 16, cost: 64 } as const;
 
 /**
  * The latest valid version of each name in a range of a table, removals included.
@@ -83,6 +87,9 @@ function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, va
 
 type Chunk = ReturnType<SnapshotReader['read']>;
 
+/** Long names with the same beginning are stored in the order of their hashes. Those before the key `next` are sorted. */
+type Group = { readonly names: SortedMap<null>; next: Key };
+
 /**
  * Reads the state at a checkpoint. The disk keeps this state until the reader is closed.
  * @param close called when the reader is closed
@@ -99,6 +106,7 @@ export function openState<V>(
   let runningAudit: Audit | null = null;
   /** The key after which the next chunk must begin for that. */
   let expected: string | null = null;
+  const largeGroups = new Map<string, Group>();
 
   /**
    * An item of a later checkpoint counts as removed, so that a reader can pause between any number of those. Returns
@@ -159,20 +167,44 @@ export function openState<V>(
   }
 
   function* scan(prefix: string, from: string): Iterable<ScannedItem> {
-    /** Long names with the same beginning are stored in the order of their hashes. */
-    const unsorted: ScannedItem[] = [];
-    const sorted = () => unsorted.splice(0).sort(([a], [b]) => (a < b ? -1 : 1));
-    let beginning: string | null = null;
-    for (const record of latestVersions(engine, namesFrom(table, prefix, from), state, true)) {
-      const own = longBeginningOf(table, record[0]);
-      if (own !== beginning) yield* sorted();
-      beginning = own;
-      const item = openVersion(record);
-      if (item === null || item[0] < from || !item[0].startsWith(prefix)) continue;
-      if (own === null) yield item;
-      else unsorted.push(item);
+    for (let range = namesFrom(table, prefix, from); range.from < range.to; ) {
+      let beginning: string | null = null;
+      for (const record of latestVersions(engine, range, state, true)) {
+        beginning = longBeginningOf(table, record[0]);
+        if (beginning !== null) break;
+        const item = openVersion(record);
+        if (item !== null && item[0] >= from && item[0].startsWith(prefix)) yield item;
+      }
+      if (beginning === null) return;
+      yield* scanGroup(beginning, prefix, from);
+      range = { from: endOf(beginning), to: range.to };
     }
-    yield* sorted();
+  }
+
+  function* scanGroup(beginning: string, prefix: string, from: string): Iterable<ScannedItem> {
+    const group = largeGroups.get(beginning) ?? { names: sortedMap(), next: beginning };
+    while (sortSome(group, endOf(beginning))) {
+      largeGroups.set(beginning, group);
+      for (let i = 0; i < SORT_STEP.cost; i += 1) yield STILL_SORTING;
+    }
+    for (const name of group.names.keys(from > prefix ? from : prefix)) {
+      if (!name.startsWith(prefix)) return;
+      yield [name, get(name)];
+    }
+  }
+
+  /** Adds the next names to a group, and returns whether more are left. */
+  function sortSome(group: Group, to: Key): boolean {
+    let count = 0;
+    for (const record of latestVersions(engine, { from: group.next, to }, state, true)) {
+      group.next = placeOf(record[0]);
+      if (count === SORT_STEP.names) return true;
+      count += 1;
+      const item = openVersion(record);
+      if (item !== null) group.names.set(item[0], null);
+    }
+    group.next = to;
+    return false;
   }
 
   return { checkpoint, count: state.count, get, scan, read, readAll, close };

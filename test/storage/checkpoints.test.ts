@@ -1,8 +1,12 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../machines/json.ts';
+import { rangeOfPrefix } from '../../machines/keys/values.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
+import { STRING_KEYS, walkKeys } from '../../src/replica/raft/keys/key-items.ts';
+import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
+import { CheckedRecords } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start } from '../support/disk-model.ts';
 
@@ -185,4 +189,32 @@ describe('a snapshot that is being received', () => {
     expect(shown(again.openSnapshot())).toEqual({ theirs: 2 });
     expect([...after.keys('S', 'T')]).toHaveLength(2);
   });
+});
+
+it.each([
+  ['letters', 'p'.repeat(2000)],
+  ['high bytes', '\xff'.repeat(620)],
+])('keys with a long common prefix of %s are found in order, and in steps', (_, prefix) => {
+  const { engine, disk } = begun();
+  const state = new StateItems();
+  const keys = Array.from({ length: MANY }, (_, i) => prefix + i).sort();
+  const after = `${prefix.slice(0, 100)}\u00ff${prefix}`;
+  for (const key of ['a', ...keys.slice(0, -1), after]) state.set(STRING_KEYS + key, 1);
+  disk.checkpoint(at(2), state.takeChanges(), () => {});
+  finish(engine);
+  state.reset(disk.openSnapshot() as SnapshotReader);
+  state.set(STRING_KEYS + keys.at(-1), 1);
+  state.set(STRING_KEYS + keys.shift(), undefined);
+  const open = vi.spyOn(CheckedRecords.prototype, 'open');
+  onTestFinished(() => open.mockRestore());
+  let longestStep = 0;
+  const list = (start: string) =>
+    Array.from(walkKeys(state, rangeOfPrefix(start)), ([key, item]) => {
+      longestStep = Math.max(longestStep, open.mock.calls.splice(0).length);
+      return item === undefined ? [] : [key];
+    }).flat();
+
+  expect(list('')).toEqual(['a', ...keys, after]);
+  expect(list(`${prefix}1`)).toEqual(keys.filter((key) => key.startsWith(`${prefix}1`)));
+  expect(longestStep).toBeLessThan(MANY);
 });

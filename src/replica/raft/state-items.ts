@@ -6,6 +6,7 @@ import {
   readChangedValue,
   type ScannedItem,
   type SnapshotReader,
+  STILL_SORTING,
   type StateChange,
 } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -320,12 +321,14 @@ export function* walk<T = Json>(items: ItemReader, prefix: string, from = prefix
   for (let next: string | null = from; next !== null; limit = Math.min(4 * limit, READ_AHEAD.maxItems)) {
     const batch: ScannedItem[] = [];
     const found = items.scanWithRemovals(prefix, next) as Iterable<ScannedItem>;
+    const start: string = next;
     let bytes = 0;
     next = null;
     for (const item of found) {
       bytes += item[0].length + estimateSize(item[1]);
       if (batch.push(item) < limit && bytes < READ_AHEAD.bytes) continue;
-      next = `${item[0]}\0`;
+      const last = batch.findLast((one) => one !== STILL_SORTING);
+      next = last === undefined ? start : `${last[0]}\0`;
       break;
     }
     yield* batch as ScannedItem<T>[];

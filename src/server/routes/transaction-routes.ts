@@ -27,7 +27,6 @@ import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-byte
 import { isLeaseId } from '../../protocol/key-shapes.ts';
 import { inBrief, isCount } from '../../protocol/values.ts';
 import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
-import { take } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
@@ -166,7 +165,7 @@ async function* listKeys(node: ServedNode, { from, to }: KeyRange): AsyncIterabl
       node.keys.view((keys) => takeEntries(keys.walk(range))),
     );
     if (!Array.isArray(page)) throw failure(page);
-    for (const [key, item] of page) if (item !== undefined) yield bytesToText(key);
+    for (const [key] of page) yield bytesToText(key);
     next = page.length < PAGE_KEYS ? null : `${page.at(-1)?.[0]}\0`;
   }
 }
@@ -174,8 +173,12 @@ async function* listKeys(node: ServedNode, { from, to }: KeyRange): AsyncIterabl
 const PAGE_KEYS = 256;
 
 function* takeEntries(entries: Iterable<KeyEntry>): Sliced<KeyEntry[]> {
-  yield PAGE_KEYS;
-  return take(entries, PAGE_KEYS);
+  const page: KeyEntry[] = [];
+  for (const entry of entries) {
+    if (entry[1] !== undefined && page.push(entry) === PAGE_KEYS) break;
+    yield 1;
+  }
+  return page;
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   type KeyState,
   type KeyValue,
 } from '../../../../machines/keys/values.ts';
+import { STILL_SORTING } from '../../../runtime/ports.ts';
 import { damaged } from '../../../storage/storage-error.ts';
 import { estimateSize, type ItemReader, walk } from '../state-items.ts';
 
@@ -38,7 +39,7 @@ export type KeyItem =
     ];
 type Basics = [written: number, value: Json, created: number, version: number];
 
-/** What a scan finds. It also reports deleted keys that it passes, so that it can pause between any number of them. */
+/** What a scan finds. It also reports deleted keys that it passes, and `STILL_SORTING`, so that it can pause. */
 export type KeyEntry = readonly [key: Bytes, item: KeyItem | undefined];
 
 /** Returns the key in an item's name. `join` copies it, because V8 compares a slice of a string much more slowly. */
@@ -97,8 +98,9 @@ export function walkKeys(items: ItemReader, range: KeyRange): Iterable<KeyEntry>
 function* walkRange(items: ItemReader, range: KeyRange): Iterable<KeyEntry> {
   for (const found of walk<KeyItem>(items, STRING_KEYS + commonPrefix(range), STRING_KEYS + range.from)) {
     const key = keyIn(found[0]);
-    if (!isInRange(range, key)) return;
-    yield [key, found[1]];
+    if (found === STILL_SORTING) yield found;
+    else if (isInRange(range, key)) yield [key, found[1]];
+    else return;
   }
 }
 
