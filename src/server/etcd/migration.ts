@@ -243,12 +243,18 @@ class RemoteEtcd {
     return { revision: header?.revision ?? 0n, count };
   }
 
+  /** @throws Error if the server is an Actorum node, whose backup would be incomplete */
   async listUsers(): Promise<readonly string[]> {
     try {
       return (await this.call(pb.Auth.method.userList, {})).users;
     } catch (error) {
-      if ((error as RpcError).code === status.UNIMPLEMENTED) return [];
-      throw error;
+      const { code, message } = error as RpcError;
+      if (code !== status.UNIMPLEMENTED) throw error;
+      if (message.startsWith('actorum'))
+        throw new Error(
+          "this is a node's etcd port, which does not serve its actors; use the node's HTTP URL",
+        );
+      return [];
     }
   }
 

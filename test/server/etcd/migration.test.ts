@@ -101,6 +101,10 @@ describe.skipIf(!isInstalled('etcd'))('a move', () => {
   it('to etcd needs an empty one with a higher revision, and keeps bytes, leases and the queue of a lock', async () => {
     const { etcd, node, http, file } = await startBoth();
     await fill(node);
+    expect(await runCommand(backupCommand, [node.url, file])).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining("use the node's HTTP URL"),
+    });
     await runCommand(backupCommand, [http, file]);
     const restore = () => runCommand(restoreCommand, [etcd.url, file]);
     const [, bump] = /--bump-revision (\d+).*nothing is restored/.exec((await restore()).stderr) ?? [];
