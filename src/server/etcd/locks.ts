@@ -109,26 +109,41 @@ async function acquire(member: Member, contender: Contender, call: Call): Promis
     limit: 1,
   };
   const query = { ...transactionOf(getPredecessor), compare: [isQueued] };
-  // An earlier call with this lease may have won already, and a failure of this one must not undo that.
-  let mayHold = own.version > 1;
   try {
     while (!call.hasEnded) {
       // Older keys can only disappear, so the wait needs no leader.
       const result = await member.evaluate(query, { isSerializable: true });
       const predecessor = findItem(result);
       if (predecessor === undefined) break;
-      mayHold = false;
       await awaitChange(member, [rangeOfKey(predecessor.key), ownRange], result.revision, call);
     }
     // A lagging node may not have seen the lease end.
     if ((await runIf(member, isQueued)).succeeded && !call.hasEnded) return own;
     throw new RpcError(status.UNKNOWN, 'mutex: session is expired');
   } catch (error) {
-    // A retry on another node has rewritten the key, and keeps it. If the deletion fails, the key ends with its lease.
-    if (!mayHold)
-      await runIf(member, compare(own.key, 'written', own.written), remove(own.key)).catch(() => {});
+    // If the deletion fails, the key ends with its lease.
+    await dequeue(member, contender.name, own).catch(() => {});
     throw error;
   }
+}
+
+/** Deletes the key of a call that has failed, unless another call with the same lease may hold the lock through it. */
+function dequeue(member: Member, name: Uint8Array, own: KeyValue): Promise<unknown> {
+  const isLatestCall = compare(own.key, 'written', own.written);
+  if (own.version === 1) return runIf(member, isLatestCall, remove(own.key));
+  // The log decides whether an earlier call may have won, because this node may lag.
+  const isOldest: Comparison = {
+    range: rangeOfQueue(name),
+    field: 'created',
+    operator: '>',
+    operand: own.created - 1,
+  };
+  return runIf(member, isLatestCall, {
+    type: 'txn',
+    compare: [isOldest],
+    success: [],
+    failure: [remove(own.key)],
+  });
 }
 
 /** Writes the contender's key. One that exists keeps its create revision, and so its place. */
