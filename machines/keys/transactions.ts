@@ -43,6 +43,8 @@ export type ReadStep = {
   };
   readonly written?: Bounds;
   readonly created?: Bounds;
+  /** Returns only the contenders for a lock: the keys named `range.from` plus their lease id in hexadecimal. */
+  readonly contenders?: boolean;
 };
 
 /** Writes a key. With `keep`, the key must exist. */

@@ -61,7 +61,7 @@ export async function acquire(
     const { index: token } = await transact(connection, { success: [put] }, { signal });
     // A write may detach the key from its lease, after which other clients take it for data.
     const isHeld = { key, index: token };
-    const query = { compare: [isHeld], success: [{ type: 'get', prefix }] } as const;
+    const query = { compare: [isHeld], success: [{ type: 'get', prefix, contenders: true }] } as const;
     await awaitTurn(token, {
       async list() {
         const { succeeded, results } = await transact(connection, query, {
@@ -69,7 +69,7 @@ export async function acquire(
           consistency: 'linearizable',
         });
         if (!succeeded || lease.signal.aborted) throw lostPlace(name);
-        return results[0]?.items?.filter((entry) => isContender(prefix, entry)) ?? [];
+        return results[0]?.items ?? [];
       },
       async awaitDeparture(predecessor: StoredEntry<unknown>) {
         await awaitChange(connection, predecessor, lease, signal);
@@ -86,13 +86,6 @@ export async function acquire(
     void giveUp();
     throw error;
   }
-}
-
-/** A contender's key is named after its lease. Other keys with the prefix are data, or belong to a lock with a longer name. */
-function isContender(prefix: string, { key, lease }: StoredEntry<unknown>): boolean {
-  const suffix = key.slice(prefix.length);
-  if (lease === 'hidden') return /^-?[\da-f]{1,16}$/.test(suffix);
-  return lease !== null && suffix === BigInt(lease).toString(16);
 }
 
 /** The keys of a lock, as one waiting client reaches them. The simulator has its own transport. */

@@ -20,7 +20,12 @@ export type Comparison = Keys &
 
 /** A read sees the earlier writes of its transaction. */
 export type TransactionStep =
-  | ({ readonly type: 'get'; readonly limit?: number } & Keys)
+  | ({
+      readonly type: 'get';
+      readonly limit?: number;
+      /** With the prefix `NAME/`, returns only the keys that hold or wait for the lock `NAME`. */
+      readonly contenders?: boolean;
+    } & Keys)
   | { readonly type: 'put'; readonly key: string; readonly value: unknown; readonly lease?: string }
   | ({ readonly type: 'delete' } & Keys);
 

@@ -74,6 +74,7 @@ const STEP: v.GenericSchema = v.variant('type', [
     ),
     written: bounds,
     created: bounds,
+    contenders: v.optional(v.boolean()),
   }),
 ]);
 

@@ -117,7 +117,10 @@ const DEAD_LETTERS = {
 const KEYS = { key: TEXT, prefix: TEXT };
 const KEY_STATE = { value: ANY, index: INDEX, created: INDEX, version: INDEX, lease: orNull(TEXT) };
 const STEPS = listOf(
-  fields({ type: { enum: ['get', 'put', 'delete'] } }, { ...KEYS, value: ANY, lease: TEXT, limit: INDEX }),
+  fields(
+    { type: { enum: ['get', 'put', 'delete'] } },
+    { ...KEYS, value: ANY, lease: TEXT, limit: INDEX, contenders: FLAG },
+  ),
 );
 const LEASE = { id: TEXT, ttlMs: INDEX, index: INDEX };
 

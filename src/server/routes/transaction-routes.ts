@@ -78,7 +78,13 @@ const COMPARISON = object({
 const STEP = v.variant(
   'type',
   [
-    object({ type: v.literal('get'), key, prefix: v.optional(bytes(0)), limit: count }),
+    object({
+      type: v.literal('get'),
+      key,
+      prefix: v.optional(bytes(0)),
+      limit: count,
+      contenders: v.optional(v.boolean('true or false')),
+    }),
     object({ type: v.literal('put'), key: bytes(1), value, lease }),
     object({ type: v.literal('delete'), key, prefix: key }),
   ],
@@ -265,7 +271,13 @@ function toStep(step: v.InferOutput<typeof STEP>, path: string): Step {
   }
   const range = toRange(step, path);
   if (step.type === 'delete') return { type: 'delete', range, returnsPrevious: false };
-  return { type: 'get', range, returns: 'values', ...(step.limit !== undefined && { limit: step.limit }) };
+  return {
+    type: 'get',
+    range,
+    returns: 'values',
+    ...(step.limit !== undefined && { limit: step.limit }),
+    ...(step.contenders && { contenders: true }),
+  };
 }
 
 function toRange(

@@ -125,10 +125,10 @@ describe('the client', () => {
     expect((await rival.transaction({ compare: [lock.isHeld] })).succeeded).toBe(true);
   });
 
-  it('takes a lock beside data with its prefix, and loses one whose key is overwritten', async () => {
+  it('takes a lock beside 5 MB of data with its prefix, and loses one whose key is overwritten', async () => {
     const client = clientOf(['n2']);
     const { id: lease } = await client.lease(LONG);
-    await client.put('users/17/profile', 1);
+    for (const name of 'abcde') await client.put(`users/17/${name}`, name.repeat(1_000_000));
     await client.put('users/17/42', 1, { lease });
     await client.lock('users/17/orders', LONG);
     const { isHeld, signal } = await client.lock('users/17', LONG);
@@ -250,6 +250,34 @@ describe('gRPC', () => {
     expect((await etcd.call('kv/range', { key })).count).toBe('1');
     await etcd.call('lock/unlock', { key });
     await rival;
+  });
+
+  it('keeps a lock that the first call has won, when its retry ends later on a lagging node', async () => {
+    const { held, key, request, waiter } = await queueBehindClient('hedged', 'n2');
+    const lagging = etcdOf('n3');
+    const retry = lagging.open('lock/lock').end(request);
+    await eventually(async () => expect((await lagging.call('kv/range', { key })).kvs[0].version).toBe('2'));
+    cluster.nodes.withholdLog('n3');
+    await held.release();
+    await eventually(() => expect(waiter.responses[0]).toMatchObject({ key }));
+    retry.cancel();
+    await sleepActive(WINDOW_MS);
+    cluster.nodes.heal();
+    // These writes enter the log behind that of the cancelled call.
+    for (const value of ['1', '2'])
+      await lagging.call('kv/put', { key: btoa('barrier'), value: btoa(value) });
+    await sleepActive(WINDOW_MS);
+    expect((await etcdOf('n2').call('kv/range', { key })).count).toBe('1');
+  });
+
+  it('leaves the queue when a retry is cancelled before its turn', async () => {
+    const { key, request } = await queueBehindClient('abandoned', 'n2');
+    const etcd = etcdOf('n3');
+    const retry = etcd.open('lock/lock').end(request);
+    const readVersion = async () => (await etcd.call('kv/range', { key })).kvs?.[0]?.version;
+    await eventually(async () => expect(await readVersion()).toBe('2'));
+    retry.cancel();
+    await eventually(async () => expect(await readVersion()).toBeUndefined());
   });
 
   it('refuses the lock to a waiter whose lease ends', async () => {

@@ -285,7 +285,7 @@ class Draft {
       if (this.excess !== null) break;
       if (item === undefined) continue;
       count += 1;
-      if (!isWithinBounds(item, step)) continue;
+      if (!passesFilters(key, item, step)) continue;
       const isFull = items.length > 0 && this.#length >= pageLength;
       if (isFull || items.length === step.limit) return { items, hasMore: true, count: null };
       items.push(this.#addToResult(key, item, needsValues));
@@ -310,7 +310,7 @@ class Draft {
       if (this.excess !== null) break;
       if (item === undefined) continue;
       count += 1;
-      if (!isWithinBounds(item, step)) continue;
+      if (!passesFilters(key, item, step)) continue;
       const state = this.#decode(key, item, field === 'value');
       const ranked = { key, item, rank: field === 'value' ? contentToBytes(state) : state[field] };
       lastFirst.push(ranked);
@@ -440,7 +440,8 @@ class Draft {
   }
 }
 
-function isWithinBounds([written, , created]: KeyItem, step: ReadStep): boolean {
+function passesFilters(key: Bytes, [written, , created, , lease]: KeyItem, step: ReadStep): boolean {
+  if (step.contenders && (!lease || key !== step.range.from + BigInt(lease).toString(16))) return false;
   return isWithin(written, step.written) && isWithin(created, step.created);
 }
 
