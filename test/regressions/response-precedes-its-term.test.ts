@@ -1,0 +1,33 @@
+/** A sole voter leads before its term is durable. It finished queued entries then, and answered them in that term. */
+
+import { expect, it, vi } from 'vitest';
+import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { type ReplicaOptions, Streams } from '../../src/replica/replica.ts';
+import type { Ports } from '../../src/runtime/ports.ts';
+import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
+
+it('a leader answers a forwarded request only once its term is durable', () => {
+  const disk = new VolatileDisk();
+  const sync = vi.spyOn(disk, 'sync').mockImplementation(() => {});
+  const send = vi.fn();
+  const ports = {
+    disk,
+    wire: { send },
+    timers: { set() {}, clear() {} },
+    nowMs: () => 0,
+  } as unknown as Ports;
+  const options = { workload: 'lin-kv', seed: 1, incarnation: 1, isNew: true } as ReplicaOptions;
+  const replica = new RaftReplica('n1', ['n1'], ports, options, new Streams());
+  const origin = { node: 'n2', incarnation: 1, floor: 1 };
+  const result = { origin, number: 1, index: 1, outcome: { type: 'write_ok' } } as const;
+  replica.start();
+  // Requests learn of each term but the first before it is durable.
+  replica.requests.changeLeader('n1', 1, 0);
+
+  replica.report([result]);
+  expect(send).not.toHaveBeenCalled();
+
+  for (const [done] of sync.mock.calls) done(null);
+  replica.report([result]);
+  expect(send.mock.calls).toMatchObject([['n1', 'n2', { type: 'forward.response', term: 1 }]]);
+});
