@@ -40,9 +40,15 @@ export class Lease {
     const lease = new Lease(connection, id, ttlMs);
     // With the caller's key, the answer may be that of a much earlier grant.
     const isFresh = call.idempotencyKey === undefined && nowMs() - sentMs < ttlMs / RENEWALS_PER_TTL;
-    if (isFresh) lease.#trust(sentMs);
-    else await lease.renew({ signal: call.signal, deadlineMs: call.deadlineMs });
+    // On a slow cluster, the second renewal would come too late if it waited for the first.
     if (keepAlive) lease.#keepAlive();
+    try {
+      if (isFresh) lease.#trust(sentMs);
+      else await lease.renew({ signal: call.signal, deadlineMs: call.deadlineMs });
+    } catch (error) {
+      lease.#end('was not confirmed');
+      throw error;
+    }
     return lease;
   }
 

@@ -356,16 +356,21 @@ describe('leases', () => {
     async ({ follower, other, prefix, key }) => {
       const watch = await other.watch({ prefix });
       const renewed = await follower.grant(SHORT_MS);
-      await follower.put(key, 1, renewed.id);
-      // This lease is younger. When it expires, the first TTL of the other one has passed, too.
-      const abandoned = await follower.grant(SHORT_MS);
-      await follower.put(`${prefix}abandoned`, 1, abandoned.id);
+      const abandonLease = async () => {
+        // This lease is younger. When it expires, the first TTL of the other one has passed, too.
+        const abandoned = await follower.grant(SHORT_MS);
+        await follower.put(`${prefix}abandoned`, 1, abandoned.id);
+      };
       let renewedMs = 0;
-      do {
-        await sleepActive(SHORT_MS / 8);
-        renewedMs = monotonicMs();
-        await renewed.renew();
-      } while (watch.changes.length < 3);
+      const keepRenewing = async () => {
+        do {
+          await sleepActive(SHORT_MS / 8);
+          renewedMs = monotonicMs();
+          await renewed.renew();
+        } while (watch.changes.length < 3);
+      };
+      // On a slow disk, these writes take longer than a TTL if each waits for the one before.
+      await Promise.all([follower.put(key, 1, renewed.id), abandonLease(), keepRenewing()]);
       expect(await listNames(other, prefix)).toEqual(['key']);
       await receive(watch, 4);
       expect(monotonicMs() - renewedMs).toBeGreaterThanOrEqual(SHORT_MS);

@@ -125,6 +125,22 @@ describe('the client', () => {
     expect((await rival.transaction({ compare: [lock.isHeld] })).succeeded).toBe(true);
   });
 
+  it('keeps renewing a new lease while its first renewal is unanswered', async () => {
+    let renewals = 0;
+    const client = clientOf(['n1'], {
+      async fetch(url, init) {
+        if (String(url).endsWith('/renew')) {
+          renewals += 1;
+          await eventually(() => expect(renewals).toBeGreaterThan(1));
+        }
+        return fetch(url, init);
+      },
+    });
+    // Like a slow grant, one with the caller's key is confirmed by a renewal.
+    const lease = await client.lease({ ttlMs: 2 * TTL_MS.min, idempotencyKey: 'unanswered' });
+    expect(lease.signal.reason).toBeUndefined();
+  });
+
   it('takes a lock beside 5 MB of data with its prefix, and loses one whose key is overwritten', async () => {
     const client = clientOf(['n2']);
     const { id: lease } = await client.lease(LONG);
