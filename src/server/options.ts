@@ -324,7 +324,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     onError: given.onError,
     http,
     /** The address of the etcd port; null without one. */
-    etcd: checkEtcd(given, formatOption),
+    etcd: checkEtcd(given, listen, formatOption),
     listen,
     /** Whether the node may fall back to any free port if the `listen` port is in use. */
     isAnyPort: listen === usual && isLoopback(given.http),
@@ -361,9 +361,9 @@ function readCredentials(given: Fields, formatOption: FormatOption): CredentialF
 
 /**
  * Returns the settings of the etcd port, or null without one.
- * @throws UsageError if the store is not Raft, or the port would be less protected than the HTTP port
+ * @throws UsageError if the store is not Raft, or the port is the peer port or less protected than the HTTP port
  */
-function checkEtcd(given: Fields, formatOption: FormatOption) {
+function checkEtcd(given: Fields, listen: string, formatOption: FormatOption) {
   const { etcd, etcdAdvertise, etcdClientCa, tls } = given;
   const [port, clientCa] = [formatOption('etcd'), formatOption('etcdClientCa')];
   if (etcdClientCa !== undefined && (etcd === undefined || tls === undefined))
@@ -392,7 +392,14 @@ function checkEtcd(given: Fields, formatOption: FormatOption) {
       `name a CA that signs only etcd's clients; a certificate signed by ${formatOption('tls.ca')} also admits its holder as a node`,
     );
   }
-  return { ...(readHostAndPort(etcd) as HostAndPort), advertisedUrl: etcdAdvertise };
+  const bound = readHostAndPort(etcd) as HostAndPort;
+  if (bound.port !== 0 && etcd === listen) {
+    throw new UsageError(
+      `${port} ${etcd} is this node's peer address, whose port is the HTTP port plus 1 by default`,
+      `choose another port, or move the peer port with ${formatOption('listen')}`,
+    );
+  }
+  return { ...bound, advertisedUrl: etcdAdvertise };
 }
 
 function isClientUrl(url: string): boolean {

@@ -364,6 +364,7 @@ describe('access', () => {
   it.each([
     [{ authorize: () => true }, 'would bypass the authorize hook'],
     [{ etcd: '0.0.0.0:0' }, 'there is no TLS'],
+    [{ http: '127.0.0.1:2378', etcd: '127.0.0.1:2379' }, "is this node's peer address"],
     [{ etcdClientCa: 'ca.pem' }, 'needs etcd and tls.cert'],
     [{ etcdAdvertise: 'n1:2379' }, 'one URL without a path'],
     [{ workload: 'lww-kv' }, 'only the Raft store'],
