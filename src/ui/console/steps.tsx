@@ -120,7 +120,7 @@ function outcomeText({ status, ignored, value }: Step): string {
 
 /** Where the event of a step came from, unless a client has sent it. */
 function sourceText({ cause, from, event, earlierEvents }: Step): string {
-  if (earlierEvents !== undefined) return `the last of ${earlierEvents.length + 1} results`;
+  if (earlierEvents !== undefined) return `${earlierEvents.length + 1} results`;
   if (cause === 'message') return `from ${from}`;
   if (cause === 'fire') return 'fired early';
   if (cause === 'invocation')
