@@ -416,7 +416,8 @@ describe('access', () => {
         proof.push(option(`client-${part}`, admitted[part]).replace('--client', '--tls'));
       const backUp = (...args: string[]) =>
         runCommand(backupCommand, [`https://127.0.0.1:${port}`, join(cluster.directory, 'backup'), ...args]);
-      expect((await backUp(...proof)).stdout).toContain('has 1 key');
+      // The command learns that this is no etcd from a gRPC call, for which it needs the certificate.
+      expect((await backUp(...proof)).stderr).toContain("this is a node's etcd port");
 
       // A Go program that shares its TLS settings with an HTTP client speaks gRPC, whatever is negotiated.
       const socket = connectTls({ ...admitted, ca: own.ca, port, ALPNProtocols: ['h2', 'http/1.1'] });
