@@ -23,6 +23,8 @@ const FILES = [
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {
+  // Vitest collects a skipped suite, too, and leaves the tests of its nested suites unfinished.
+  if (!hasPostgres) return;
   // The query makes Node evaluate the file again, if this process has imported it before.
   await import(`../../${file}.test.ts?postgres`);
 });
