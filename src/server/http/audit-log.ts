@@ -3,7 +3,7 @@ import type { LogFields, Logger } from '../../host/log.ts';
 /** One operation that an operator may later ask about: its kind, and what it has affected. It contains no values. */
 export type AuditEntry = { readonly action: string } & LogFields;
 
-/** Who has made a request. No field is a secret. */
+/** The caller of a request. No field is a secret. */
 export type AuditCaller = {
   /** The IP address. */
   readonly client: string | undefined;
@@ -15,7 +15,7 @@ export type AuditCaller = {
   readonly certificate?: string | undefined;
 };
 
-/** Records who has copied, repaired or deleted data, and how often access was denied. See docs/monitoring.md. */
+/** Logs the caller of each backup, repair or deletion, and counts denials. See docs/monitoring.md. */
 export class AuditLog {
   readonly denials = { unauthenticated: 0, forbidden: 0, certificate: 0 };
   readonly #log: Logger;

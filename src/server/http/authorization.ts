@@ -117,7 +117,7 @@ export type AnyAccessRequest = {
   snapshot(): Promise<AuthorizedSnapshot | undefined>;
 };
 
-/** A result of the `authorize` hook that allows the request, and says who has made it. */
+/** A result of the `authorize` hook that allows the request, and names its user. */
 export type Identified = {
   /** The audit log shows this name. A lease that is granted to a named user can be used only by that user. */
   readonly user: string;
