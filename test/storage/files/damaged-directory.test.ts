@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -9,18 +9,21 @@ import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
-import { verifyOrder } from '../../../src/storage/files/lmdb-keys.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { SOAK } from '../../support/more.ts';
 
-const ITEMS = Array.from({ length: 500 }, (_, i) => [`kv/${1000 + i}`, 'x'.repeat(i % 50)] as const);
+const ITEMS = Array.from({ length: 500 }, (_, i) => [`kv/${1000 + i}`, 'x'.repeat(i % 250 === 0 ? 3000 : i % 50)] as const);
 
 let root: string;
 let whole: Buffer;
 let truth: unknown;
+
+const PAGE_BYTES = 4096;
+/** A node does not check the leaves of a file of this size at its start. */
+const LARGE_BYTES = 65 * 1024 * 1024;
 
 /** Opens a directory, runs `use` with its disk, and closes it. */
 async function live(
@@ -78,9 +81,10 @@ afterAll(() => rmSync(root, { recursive: true }));
  * itself, because a client may ask for nothing else.
  * @returns the log, and whether a read or the inspection has reported damage
  */
-async function readAll(directory: string) {
-  const inner = await LmdbEngine.open(directory, { isReadOnly: true });
+async function readAll(directory: string, afterOpening = () => {}) {
+  const inner = await LmdbEngine.open(directory);
   try {
+    afterOpening();
     const [engine, codec] = [viewJournal(directory, inner), new CheckedRecords()];
     const { superblock, entries } = recover(engine, codec, 0);
     assert(superblock !== null);
@@ -112,12 +116,15 @@ function isReported(read: () => void): boolean {
 }
 
 /** Flips one bit of the database. Returns whether that is reported, and throws for a wrong answer. */
-async function flip(byte: number, bit: number): Promise<boolean> {
+async function flip(byte: number, bit: number, isRunning = false): Promise<boolean> {
   const bytes = Buffer.from(whole);
   bytes[byte] = (bytes[byte] as number) ^ (1 << bit);
-  writeFileSync(join(root, 'whole', 'data.mdb'), bytes);
+  const file = join(root, 'whole', 'data.mdb');
+  writeFileSync(file, isRunning ? whole : bytes);
+  truncateSync(file, LARGE_BYTES);
+  const damage = () => writeFileSync(file, bytes, { flag: 'r+' });
   try {
-    const { log, isDamaged } = await readAll(join(root, 'whole'));
+    const { log, isDamaged } = await readAll(join(root, 'whole'), damage);
     assert.deepEqual(log, truth);
     return isDamaged;
   } catch (error) {
@@ -126,12 +133,22 @@ async function flip(byte: number, bit: number): Promise<boolean> {
   }
 }
 
-it('a flipped bit anywhere in the database is reported, or changes no answer', async () => {
+/** Picks a byte of a page after the two that describe the database. */
+function pickInPage(prng: Prng, from: number, to: number): number {
+  return PAGE_BYTES * (2 + prng.below(whole.length / PAGE_BYTES - 2)) + from + prng.below(to - from);
+}
+
+it.for<[string, (prng: Prng) => number]>([
+  ['anywhere in the database', (prng) => prng.below(whole.length)],
+  ['in the header of a page or its first pointers', (prng) => pickInPage(prng, 0, 48)],
+  ['in the record count of a page', (prng) => pickInPage(prng, 20, 21)],
+])('a flipped bit %s is reported, or changes no answer (seed 11)', async ([, pick], { annotate }) => {
   const prng = new Prng(11);
-  const reports: boolean[] = [];
-  while (reports.length < (SOAK ? 1000 : 15))
-    reports.push(await flip(prng.below(whole.length), prng.below(8)));
-  expect(new Set(reports).size).toBe(2);
+  const flips = SOAK ? 1000 : 8;
+  let reported = 0;
+  for (let i = 0; i < flips; i += 1) if (await flip(pick(prng), prng.below(8), i % 2 === 1)) reported += 1;
+  await annotate(`${reported} of ${flips} flips were reported`);
+  expect(reported).toBeGreaterThan(0);
 });
 
 it('a flipped bit in the name or the batch of a key hides no record, in a leaf or in a branch page', async () => {
@@ -147,13 +164,4 @@ it('a flipped bit in the name or the batch of a key hides no record, in a leaf o
       [key.length, 0],
     ] as const)
       await flip(start + offset, bit);
-});
-
-it('an intact key in the place of another is reported before it is used', () => {
-  // A damaged pointer leads to "e" in place of "b".
-  const found = ['e', 'c', 'd', 'e'].map((key) => [key] as const);
-  for (const to of ['c', 'z']) {
-    const records = verifyOrder(found, { from: 'b', to })[Symbol.iterator]();
-    expect(() => records.next()).toThrow('the index of the database is damaged');
-  }
 });

@@ -1,9 +1,14 @@
+import assert from 'node:assert/strict';
+import { checkLmdbFile } from '../../../src/storage/files/lmdb-file.ts';
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { MAX_KEY_BYTES, type Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
+import { Prng } from '../../../src/util/prng.ts';
+import { MORE } from '../../support/more.ts';
 
 it('a compaction shrinks the file, and keeps the commits before, during and after it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
@@ -42,6 +47,34 @@ it('stores and finds keys of the greatest length', async () => {
   for (const [i, [key, value]] of records.entries()) {
     const copies = [found[i]?.[1], engine.last(key.slice(0, -1), `${key}\x01`)?.[1]];
     expect(copies.map((copy) => copy && value.equals(copy))).toEqual([true, true]);
+  }
+  await engine.close();
+});
+
+it('reads what a map holds while the tree grows and shrinks, and finds no damage (seed 5)', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-tree-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const prng = new Prng(5);
+  const model = new MemoryEngine<Uint8Array>();
+  const drawKey = () => `k${prng.below(2000)}${'\xfa'.repeat(prng.pick([0, 0, 9, 1500]))}`;
+  let engine = await LmdbEngine.open(directory);
+  for (let round = 0; round < 20 * MORE; round += 1) {
+    const share = prng.pick([0, 0, 0.1, 0.1, 0.9, 1]);
+    const removed = [...model.keys('a', 'z')].filter(() => prng.chance(share));
+    const batch = removed.map((key): Put<Uint8Array> => [key, null]);
+    for (let left = prng.pick([0, 3, 300]); left > 0; left -= 1)
+      batch.push([drawKey(), Buffer.alloc(prng.pick([1, 30, 501, 9000]), left)]);
+    model.commit(batch, () => {});
+    expect(await new Promise((done) => engine.commit(batch, done))).toBeNull();
+    checkLmdbFile(join(directory, 'data.mdb'));
+    if (prng.chance(0.05)) await engine.shrink();
+    if (prng.chance(0.1)) engine = await engine.close().then(() => LmdbEngine.open(directory));
+    const [from, to] = [drawKey(), drawKey()].sort() as [string, string];
+    assert.deepEqual([...engine.range(from, to)], [...model.range(from, to)]);
+    for (const [key] of batch) {
+      assert.deepEqual(engine.get(key), model.get(key));
+      assert.deepEqual(engine.last(from, key), model.last(from, key));
+    }
   }
   await engine.close();
 });

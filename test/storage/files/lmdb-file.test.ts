@@ -1,9 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Put } from '../../../src/storage/engine.ts';
-import { checkLmdbFile, LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { checkLmdbFile, LmdbFile } from '../../../src/storage/files/lmdb-file.ts';
+import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { HEADER, HEADER_BYTES, KIND, kindOf } from '../../../src/storage/files/lmdb-page.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
@@ -53,6 +55,28 @@ function fault(bytes: Uint8Array, wholeBytes?: number): string | null {
   }
 }
 
+function findPointerToFirstLeaf(whole: Buffer): number {
+  const pages = new LmdbFile(file);
+  let { root: number, height } = pages.readCommits().latest.main;
+  for (; height > 2; height -= 1) number = pages.readPage(number, height).childAt(0);
+  pages.close();
+  const pointers = 4096 * number + HEADER_BYTES;
+  return pointers + whole.readUInt16LE(pointers);
+}
+
+it('a commit that splits a page with a hidden record fails, and so does the next start', async () => {
+  const whole = await fill();
+  const lower = 4096 * whole.readUInt32LE(findPointerToFirstLeaf(whole)) + HEADER.lower;
+  whole.writeUInt16LE(whole.readUInt16LE(lower) - 2, lower);
+  truncateSync(file, 65 * 1024 * 1024);
+  const engine = await LmdbEngine.open(root);
+  writeFileSync(file, whole, { flag: 'r+' });
+  const batch = Array.from({ length: 20 }, (_, i) => [`a${i}`, new Uint8Array(500)] as const);
+  expect(await new Promise((done) => engine.commit(batch, done))).toMatchObject({ kind: 'damaged' });
+  await engine.close();
+  await expect(LmdbEngine.open(root)).rejects.toThrow('is invalid');
+});
+
 describe('the check of a database file', () => {
   it('accepts a file after every commit, a missing file and an empty one', async () => {
     checkLmdbFile(file);
@@ -88,6 +112,17 @@ describe('the check of a database file', () => {
     }
     expect(seen.told).toBeGreaterThan(10);
     expect(seen.free).toBeGreaterThan(1);
+  });
+
+  it('without its leaves reports a pointer to any other page, such as an older version of the right one', async () => {
+    const whole = await fill();
+    const pointer = findPointerToFirstLeaf(whole);
+    const right = whole.readUInt32LE(pointer);
+    for (let page = 2; page < whole.length / 4096; page += 1) {
+      if (page === right || kindOf(whole.subarray(4096 * page)) !== KIND.leaf) continue;
+      whole.writeUInt32LE(page, pointer);
+      expect(fault(whole, 0), `page ${page}`).toContain('is invalid');
+    }
   });
 
   it('reports a file of another type', () => {

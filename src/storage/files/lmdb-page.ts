@@ -1,0 +1,159 @@
+import { hash } from '../../util/hash.ts';
+import type { Key } from '../engine.ts';
+import { damaged } from '../storage-error.ts';
+
+/** The layout of LMDB's pages: mdb.c of lmdb-js 3.5 (MDB_page_header, MDB_node, MDB_ovpage), on 64-bit machines. */
+
+export const HEADER_BYTES = 24;
+/** Offsets of the fields of a page's header. `lower`, `upper` and the pointers to nodes count from its end. */
+export const HEADER = { number: 0, transaction: 8, flags: 18, lower: 20, upper: 22, pages: 20 } as const;
+export const KIND = { branch: 0x01, leaf: 0x02, overflow: 0x04, meta: 0x08 } as const;
+/** Includes the two kinds for duplicate keys, which a node's database never has. */
+const KIND_MASK = 0x6f;
+const NODE = { flags: 4, keyBytes: 6, key: 8 } as const;
+const F_BIGDATA = 0x01;
+const OVERFLOW_REFERENCE_BYTES = 24;
+
+/**
+ * In LMDB, a key is followed by a zero, which keeps the order, and by its checksum. Readers skip and remove records by
+ * their keys alone, so the checksum in a record's value comes too late.
+ */
+const SUFFIX_BYTES = 5;
+
+/** The superblocks and the journal's position have no suffix, so that every version finds the format of a directory. */
+const BARE_KEYS: ReadonlySet<Key> = new Set(['\0applied', 'B00', 'B01', 'B10', 'B11']);
+
+export function encodeKey(key: Key): Buffer {
+  if (BARE_KEYS.has(key)) return Buffer.from(key, 'latin1');
+  const bytes = Buffer.allocUnsafe(key.length + SUFFIX_BYTES);
+  bytes.write(key, 'latin1');
+  bytes[key.length] = 0;
+  bytes.writeUInt32BE(hash(0, key), key.length + 1);
+  return bytes;
+}
+
+export function readNumber64(bytes: Buffer, position: number): number {
+  return bytes.readUInt32LE(position) + bytes.readInt32LE(position + 4) * 2 ** 32;
+}
+
+export function kindOf(page: Buffer): number {
+  return page.readUInt16LE(HEADER.flags) & KIND_MASK;
+}
+
+/** The place of a value that is too large for a leaf. It fills consecutive pages, after one header. */
+export type Overflow = { readonly page: number; readonly bytes: number };
+
+/** A copy of a branch or a leaf. Its nodes are numbered in the order of their keys. A branch has no key 0. */
+export class Page {
+  readonly bytes: Buffer;
+  readonly isLeaf: boolean;
+  readonly count: number;
+
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+    this.isLeaf = kindOf(bytes) === KIND.leaf;
+    this.count = this.#read16(HEADER.lower) / 2;
+  }
+
+  /** LMDB leaves no gaps between nodes. So a node that the header no longer counts shows as missing bytes. */
+  get isComplete(): boolean {
+    const { bytes, count } = this;
+    const first = HEADER_BYTES + this.#read16(HEADER.upper);
+    if (!Number.isInteger(count) || count === 0 || HEADER_BYTES + 2 * count > first) return false;
+    let total = 0;
+    for (let index = 0; index < count; index += 1) {
+      const node = this.#nodeAt(index);
+      if (node < first || node + NODE.key > bytes.length) return false;
+      if (this.isLeaf && this.#read16(node + NODE.flags) > F_BIGDATA) return false;
+      const end = this.#dataOf(node) + this.#measureData(node);
+      if (end > bytes.length) return false;
+      total += end - node + (end & 1);
+    }
+    return first + total === bytes.length;
+  }
+
+  /** @throws StorageError if a key is damaged, or a pointer leads to another node than its own */
+  verifyKeys(): void {
+    let previous = '';
+    for (let index = this.isLeaf ? 0 : 1; index < this.count; index += 1) {
+      const key = this.keyAt(index);
+      const node = this.#nodeAt(index);
+      const end = this.#dataOf(node);
+      const isBare = this.#endOfKey(node) === end;
+      if (isBare ? !BARE_KEYS.has(key) : this.bytes.readUInt32BE(end - 4) !== hash(0, key))
+        throw damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
+      if (key <= previous)
+        throw damaged(`the index of the database is damaged near ${JSON.stringify(key.slice(0, 100))}`);
+      previous = key;
+    }
+  }
+
+  /** Returns the number of nodes whose keys are lower than this one. */
+  countBelow(key: Key): number {
+    let low = this.isLeaf ? 0 : 1;
+    let high = this.count;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#isBelow(this.#nodeAt(middle), key)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  keyAt(index: number): Key {
+    const node = this.#nodeAt(index);
+    return this.bytes.toString('latin1', node + NODE.key, this.#endOfKey(node));
+  }
+
+  childAt(index: number): number {
+    return this.bytes.readUIntLE(this.#nodeAt(index), 6);
+  }
+
+  listChildren(): number[] {
+    const children: number[] = [];
+    for (let index = 0; index < this.count && !this.isLeaf; index += 1) children.push(this.childAt(index));
+    return children;
+  }
+
+  valueAt(index: number): Buffer | Overflow {
+    const node = this.#nodeAt(index);
+    const data = this.#dataOf(node);
+    const bytes = this.bytes.readUInt32LE(node);
+    if (this.#read16(node + NODE.flags) === F_BIGDATA) return { page: readNumber64(this.bytes, data), bytes };
+    return this.bytes.subarray(data, data + bytes);
+  }
+
+  #isBelow(node: number, key: Key): boolean {
+    const start = node + NODE.key;
+    const length = this.#endOfKey(node) - start;
+    for (let i = 0; i < length && i < key.length; i += 1) {
+      const difference = (this.bytes[start + i] as number) - key.charCodeAt(i);
+      if (difference !== 0) return difference < 0;
+    }
+    return length < key.length;
+  }
+
+  #nodeAt(index: number): number {
+    return HEADER_BYTES + this.#read16(HEADER_BYTES + 2 * index);
+  }
+
+  #endOfKey(node: number): number {
+    const end = this.#dataOf(node);
+    const suffix = end - SUFFIX_BYTES;
+    return suffix > node + NODE.key && this.bytes[suffix] === 0 ? suffix : end;
+  }
+
+  #dataOf(node: number): number {
+    return node + NODE.key + this.#read16(node + NODE.keyBytes);
+  }
+
+  #measureData(node: number): number {
+    if (!this.isLeaf) return 0;
+    const isBig = this.#read16(node + NODE.flags) === F_BIGDATA;
+    return isBig ? OVERFLOW_REFERENCE_BYTES : this.bytes.readUInt32LE(node);
+  }
+
+  #read16(position: number): number {
+    return (this.bytes[position] as number) | ((this.bytes[position + 1] as number) << 8);
+  }
+}
