@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { assign, fromPromise, setup } from 'xstate';
 import { adminCommand } from '../../src/cli/admin.ts';
 import { connect } from '../../src/client/index.ts';
@@ -196,6 +196,44 @@ it('a full disk refuses a deletion that it cannot record, and accepts its parts'
   expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toEqual([]);
   await succeed('DELETE', `/leases/${lease}`);
   expect(cluster.failure('n1')).toBe(null);
+});
+
+describe.runIf(SOAK)('a member that has no room for a deletion that it has missed', () => {
+  it.for(['more space', 'an empty directory'])('stays up, and recovers with %s', async (remedy, { skip }) => {
+    const ids = ['n1', 'n2', 'n3'];
+    const cluster = await EmbeddedCluster.plan(ids);
+    const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
+    const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500').then(() => cluster.ready(id));
+    await Promise.all(ids.map(start));
+    const succeed = (id: string, method: string, path: string, body?: unknown) =>
+      expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
+    await succeed('n1', 'PUT', '/kv/kept', 1);
+    for (let part = 0; part < 120; part += 1) {
+      const success = Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `seen/${part}/${i}`, value: 1 }));
+      await succeed('n1', 'POST', '/txn', { success });
+    }
+    await succeed('n3', 'POST', '/compact', {});
+    await cluster.stop('n3');
+    writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root)));
+    await succeed('n1', 'DELETE', '/kv?prefix=seen/');
+
+    await start('n3');
+    const readStatus = async () => (await ask(cluster.url('n1'), 'GET', '/status')).text;
+    const advice = new RegExp(`the disk of n3 has no room to record earlier deletions.*${remedy}`);
+    await expect.poll(readStatus, PATIENCE).toMatch(advice);
+    await expect.poll(() => cluster.log('n3'), PATIENCE).toMatch(advice);
+    if (remedy === 'more space') rmSync(join(root, 'other'));
+    else {
+      await cluster.stop('n3');
+      rmSync(join(root, 'n3'), { recursive: true });
+      await start('n3');
+    }
+
+    await expect.poll(readStatus, PATIENCE).not.toMatch(advice);
+    await succeed('n3', 'DELETE', '/kv/kept');
+    expect((await cluster.ask('n3', 'GET', '/kv/seen/0/0')).status).toBe(404);
+    expect(cluster.failure('n3')).toBe(null);
+  });
 });
 
 it('a node starts on a full disk without its ballast, too', async ({ skip }) => {

@@ -52,6 +52,7 @@ const REPORT = v.object({
   hasLog: v.boolean(),
   isRecovering: v.boolean(),
   isStalled: v.boolean(),
+  lacksRoomForDeletions: v.optional(v.boolean()),
   audit: v.optional(v.object({ index: count, hash: count })),
   deletionLimit: v.optional(count),
   disk: v.nullable(
@@ -94,6 +95,8 @@ const STALE_MS = 5000;
 const STALL_TICKS = 5;
 /** The interval at which the progress of a lagging follower is logged. */
 const PROGRESS_MS = 5000;
+/** `DeletedBytes` assumes the worst case. Neighbouring keys need so many times less. */
+const DELETION_MARGIN = 8;
 
 export type HealthHost = {
   readonly id: string;
@@ -121,6 +124,7 @@ export class HealthMonitor {
   /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
   #standstill = { index: 0, ticks: 0 };
   #deletionLimit: number | undefined;
+  #hasLoggedLackOfRoom = false;
 
   constructor(host: HealthHost) {
     this.#host = host;
@@ -135,6 +139,7 @@ export class HealthMonitor {
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
+    this.#logLackOfRoom();
     this.sendReport();
     this.#logCatchUps();
   }
@@ -154,6 +159,19 @@ export class HealthMonitor {
     const standsStill = isBehind && index === this.#standstill.index && !replica.isApplying;
     this.#standstill = { index, ticks: standsStill ? this.#standstill.ticks + 1 : 0 };
     if (this.#standstill.ticks === STALL_TICKS) notify({ kind: 'slow follower', text: describeStall(id) });
+  }
+
+  /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
+  get lacksRoomForDeletions(): boolean {
+    const { disk, replica } = this.#host;
+    return disk !== null && replica.state.keys.deleted.unsaved > DELETION_MARGIN * roomForDeletions(disk.use);
+  }
+
+  #logLackOfRoom(): void {
+    const { id, notify } = this.#host;
+    const lacksRoom = this.lacksRoomForDeletions;
+    if (lacksRoom && !this.#hasLoggedLackOfRoom) notify({ kind: 'disk full', text: describeLackOfRoom(id) });
+    this.#hasLoggedLackOfRoom = lacksRoom;
   }
 
   /** Returns the total of `DeletedBytes` that the disks of all members have room for; undefined if none has a disk. */
@@ -285,6 +303,7 @@ export class HealthMonitor {
   #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
     if (!isReachable) return [`${id} is not responding; start it, or remove it from the cluster`];
     const warnings: string[] = [];
+    if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfRoom(id));
     if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
@@ -313,6 +332,7 @@ export class HealthMonitor {
       hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
+      lacksRoomForDeletions: this.lacksRoomForDeletions,
       audit: this.#host.auditor.latest,
       deletionLimit: this.#ownDeletionLimit(),
       disk: this.#host.disk?.use ?? null,
@@ -356,4 +376,11 @@ export function describeStall(node: string): string {
 
 function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
+}
+
+function describeLackOfRoom(id: string): string {
+  return (
+    `the disk of ${id} has no room to record earlier deletions, so the cluster accepts no further ones; ` +
+    `give ${id} more space or, if the other members form a majority, restart it with an empty directory`
+  );
 }

@@ -18,7 +18,7 @@ import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
-import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
+import type { DiskUse } from '../../storage/files/disk-space.ts';
 import { diverged } from '../../storage/storage-error.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
@@ -66,8 +66,6 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
-/** `DeletedBytes` assumes the worst case. Neighbouring keys need so many times less. */
-const DELETION_MARGIN = 8;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
 const LAST_CHECKPOINT_MS = 10_000;
 /**
@@ -212,7 +210,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   #hasRoomForCheckpoint(): boolean {
     const disk = this.#health.measureDisk();
     if (disk === undefined) return true;
-    return this.#historyFits(disk) && this.keys.deleted.unsaved <= DELETION_MARGIN * roomForDeletions(disk);
+    return this.#historyFits(disk) && !this.#health.lacksRoomForDeletions;
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
