@@ -2,7 +2,6 @@ import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
 import { changesGone, unavailable } from '../actors/model/errors.ts';
 import { nameOf } from '../actors/model/record.ts';
-import { yieldToEventLoop } from '../host/clock.ts';
 import { ClusterFormat } from '../protocol/format.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
@@ -108,13 +107,11 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return readInSlices(node, readPage());
     },
     async counts(type, filter, seen) {
+      function* readCounts() {
+        return { index: revision(), groups: yield* actors.counts(type, filter) };
+      }
       await awaitReadable(node, seen);
-      const { beforeMs } = filter;
-      const groups =
-        beforeMs === undefined
-          ? actors.counts(type, filter)
-          : await actors.countOlder(type, { ...filter, beforeMs }, yieldToEventLoop);
-      return { groups, index: revision() };
+      return readInSlices(node, readCounts());
     },
     async messages(after, limit) {
       await awaitReadable(node, null);

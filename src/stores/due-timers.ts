@@ -1,8 +1,9 @@
 /**
  * An entry in the store's timer index, which orders actors by the due time of their next timer. `name` is the actor's
- * name, and `position` is the entry's place in the index.
+ * name, and `position` is the entry's place in the index. An entry without a name ends a scan that has passed many
+ * removed timers.
  */
-export type IndexedTimer<P> = { readonly name: string; readonly dueMs: number; readonly position: P };
+export type IndexedTimer<P> = { readonly name: string | null; readonly dueMs: number; readonly position: P };
 
 /**
  * A cursor over the store's timer index that finds actors with due timers. Once reported, an actor is not reported
@@ -42,9 +43,10 @@ export class DueTimers<P> {
         nextMs = Math.min(nextMs, dueMs);
         break;
       }
+      [this.position, this.#positionMs] = [position, dueMs];
+      if (name === null) return [[...names], Math.min(nextMs, dueMs)];
       names.add(name);
       this.#passed.delete(name);
-      [this.position, this.#positionMs] = [position, dueMs];
     }
     return [[...names], nextMs === Number.POSITIVE_INFINITY ? null : nextMs];
   }

@@ -1,4 +1,4 @@
-/** Each write is compared with each watch of a range. A slice counted only the writes, and so could take seconds. */
+/** Each write was compared with each watch of a range. A slice counted only the writes, and so could take seconds. */
 
 import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../machines/keys/values.ts';
@@ -9,7 +9,8 @@ import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { advance } from '../../src/util/sliced.ts';
 
-it('a slice applies fewer writes when many ranges are watched', () => {
+/** Applies one slice of writes to the key `a`, beside 1,000 watches. */
+function applySlice(prefixOf: (user: number) => string) {
   const state = new ReplicatedState(undefined, undefined, undefined, HISTORY_BYTES);
   const applied = new AppliedState(state, new VolatileDisk(), {
     onCheckpoint() {},
@@ -18,7 +19,7 @@ it('a slice applies fewer writes when many ranges are watched', () => {
   });
   const sink = { isReady: () => true, send() {}, onCompacted: expect.unreachable };
   for (let user = 0; user < 1000; user += 1)
-    state.keys.watches.open(rangeOfPrefix(`${user}/`), 0, sink).resume();
+    state.keys.watches.open(rangeOfPrefix(prefixOf(user)), 0, sink).resume();
   const origin = { node: 'n1', incarnation: 1, floor: 1 };
   const writes = Array.from(
     { length: 100 },
@@ -34,6 +35,15 @@ it('a slice applies fewer writes when many ranges are watched', () => {
   const { cost } = advance(applied.apply(1, writes), 100);
 
   const { entries, watchCost } = applied.takeApplied();
-  expect(entries.length).toBeLessThan(10);
-  expect(cost - watchCost).toBeLessThan(10);
+  return { writes: entries.length, ownCost: cost - watchCost, watchCost };
+}
+
+it('a slice applies fewer writes when many ranges contain their key', () => {
+  const { writes, ownCost } = applySlice(() => 'a');
+  expect(writes).toBeLessThan(10);
+  expect(ownCost).toBeLessThan(10);
+});
+
+it('watches of other ranges cost a write nothing', () => {
+  expect(applySlice((user) => `${user}/`).watchCost).toBe(0);
 });

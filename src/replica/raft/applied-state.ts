@@ -46,6 +46,8 @@ const MAX_EMPTY_CHUNKS = 25;
  */
 export class AppliedState {
   readonly state: ReplicatedState;
+  /** The entry whose application has begun and not ended. */
+  applying: Entry | null = null;
   readonly #disk: Disk;
   readonly #host: AppliedStateHost;
   /**
@@ -86,7 +88,9 @@ export class AppliedState {
       const watchCost = this.state.keys.watches.takeCost();
       this.#applied.watchCost += watchCost;
       yield 1 + watchCost;
+      this.applying = entry;
       const result = yield* this.state.applyEntry(index, entry);
+      this.applying = null;
       this.#applied.entries.push(entry);
       if (result !== null) this.#applied.results.push(result);
       index += 1;

@@ -506,7 +506,7 @@ export class RaftReplica {
 
   #checkRequests(): void {
     if (this.#stopped) return;
-    this.requests.checkTimes(this.#nowMs(), recoveryHint(this.raft.snapshot.context));
+    this.requests.checkTimes(this.#nowMs(), recoveryHint(this.raft.snapshot.context), this.#state.applying);
     this.endTurn();
   }
 }

@@ -4,6 +4,7 @@ import type { ClientAnswer } from '../../../machines/maelstrom/events.ts';
 import { ERROR, type ForwardedOutcome } from '../../../machines/operations.ts';
 import type {
   AdminRequest,
+  Entry,
   ForwardRequest,
   ForwardResponse,
   MessageBody,
@@ -217,14 +218,16 @@ export class Requests {
   /**
    * Times out requests that are past their deadline, and forwards lost requests again.
    * @param hint a possible cause, appended to the timeout error message
+   * @param applying the entry that this node has begun to apply. Its request gets a result, however long that takes
    */
-  checkTimes(nowMs: number, hint = ''): void {
+  checkTimes(nowMs: number, hint = '', applying: Entry | null = null): void {
     const { deadlineMs } = this.#settings;
     const leader = this.#leader;
     const who = leader === null ? 'no leader was found' : `the leader ${leader} did not confirm it`;
     const text = `${who} within ${deadlineMs} ms${hint}`;
     this.#timeoutMs = null;
     this.#stepAll((context) => {
+      if (applying !== null && this.#hasProposed(context, applying)) return null;
       if (context.sinceMs + deadlineMs <= nowMs) return { type: 'deadline.passed', text };
       const isDue = leader !== null && this.#link.hasLost(context, nowMs);
       return isDue ? { type: 'forward.due', nowMs } : null;
@@ -232,6 +235,11 @@ export class Requests {
     this.#forwardLarge(nowMs);
     this.#setTimer(this.#open, nowMs);
     this.#carryOut();
+  }
+
+  #hasProposed({ first, requests }: RequestContext, { origin, number }: Entry): boolean {
+    const isOwn = origin?.node === this.#settings.id && this.#incarnation.includes(origin.incarnation);
+    return isOwn && number >= first && number < first + requests.length;
   }
 
   /** Fails all pending requests because this node has stopped. `text` is the error message. */

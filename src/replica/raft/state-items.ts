@@ -335,6 +335,19 @@ export function* walk<T = Json>(items: ItemReader, prefix: string, from = prefix
   }
 }
 
+/** Returns the first `limit` items that exist. It can pause after each removed one, of which there may be millions. */
+export function* takeExisting<T>(
+  items: Iterable<ScannedItem<T>>,
+  limit: number,
+): Sliced<(readonly [name: string, value: T])[]> {
+  const taken: (readonly [string, T])[] = [];
+  for (const [name, value] of items) {
+    if (value === undefined) yield 1;
+    else if (taken.push([name, value]) >= limit) break;
+  }
+  return taken;
+}
+
 /**
  * Reports whether the error signals corrupt data on disk. It checks the name instead of using
  * `instanceof StorageError`, because each bundle has its own copy of that class.
@@ -354,7 +367,7 @@ export function unlessDamaged<R>(read: () => R): R | null {
 }
 
 /** Returns the first `limit` values of an iterable. */
-export function take<T>(values: Iterable<T>, limit: number): T[] {
+function take<T>(values: Iterable<T>, limit: number): T[] {
   const taken: T[] = [];
   if (limit > 0) for (const value of values) if (taken.push(value) >= limit) break;
   return taken;

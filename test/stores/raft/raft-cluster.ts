@@ -22,9 +22,11 @@ export class RaftCluster {
   loses: (body: { readonly type: string }) => boolean = () => false;
   /** Called with each message that is delivered. */
   onSend: (line: string) => void = () => {};
+  /** The time between two slices of an entry. */
+  applyPauseMs = 0;
   readonly #schedule = new Schedule();
 
-  constructor(machineAt: (node: string) => AnyStateMachine, settings: Partial<RaftSettings> = {}) {
+  constructor(machineAt: (node: string) => AnyStateMachine, settings: Partial<RaftSettings> = {}, sliceCost?: number) {
     this.hosts = NAMES.map(
       (name, seed) =>
         new SimulatedHost(name, NAMES, {
@@ -34,7 +36,13 @@ export class RaftCluster {
           settings,
           rywWaitMs: 100,
           syncMs: () => 2,
-          createCore: simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }])),
+          createCore: (id, ids, disk, ports, options, streams) => {
+            const create = simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }]));
+            const set: typeof ports.timers.set = (timer, ms, fire) =>
+              ports.timers.set(timer, timer === 'apply' ? this.applyPauseMs : ms, fire);
+            const paced = { ...ports, timers: { ...ports.timers, set } };
+            return create(id, ids, disk, paced, { ...options, ...(sliceCost && { sliceCost }) }, streams);
+          },
           watcher: {
             onStart: ({ node }) => void node?.notices.subscribe(({ text }) => this.notices.push(text)),
           },

@@ -3,6 +3,7 @@ import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../m
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../util/sliced.ts';
 import { estimateSize, isDamage } from '../state-items.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
+import { RangeIndex } from './range-index.ts';
 
 /** A watch that catches up gets batches of about this size. A revision is never split. */
 const BATCH_BYTES = 256 * 1024;
@@ -55,7 +56,7 @@ export class KeyWatches {
   readonly #history: () => KeyHistory;
   /** The synced watchers. */
   readonly #ofKeys = new Map<Bytes, Set<Watcher>>();
-  readonly #ofRanges = new Set<Watcher>();
+  readonly #ofRanges = new RangeIndex<Watcher>();
   #published = 0;
   #size = 0;
   #comparisons = 0;
@@ -102,7 +103,7 @@ export class KeyWatches {
     this.#postpone(postponed);
   }
 
-  /** Returns what `publish` has spent on comparing keys with ranges since the last call, as `Sliced` counts it. */
+  /** Returns what `publish` has spent on finding the watchers of keys since the last call, as `Sliced` counts it. */
   takeCost(): number {
     const cost = Math.floor(MATCH_COST * this.#comparisons);
     this.#comparisons = 0;
@@ -128,10 +129,9 @@ export class KeyWatches {
     let cost = 0;
     for (const link of history.between(this.#published, history.revision)) {
       if (cost > SLICE_COST) return null;
-      const watchers = [...(this.#ofKeys.get(link.key) ?? [])];
-      for (const watcher of this.#ofRanges) if (isInRange(watcher.range, link.key)) watchers.push(watcher);
-      this.#comparisons += this.#ofRanges.size;
-      cost += MATCH_COST * (1 + this.#ofRanges.size + watchers.length);
+      const watchers = [...(this.#ofKeys.get(link.key) ?? []), ...this.#ofRanges.find(link.key)];
+      this.#comparisons += watchers.length;
+      cost += MATCH_COST * (1 + watchers.length);
       if (watchers.length === 0) continue;
       const change = history.read(
         link,
