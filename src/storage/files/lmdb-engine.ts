@@ -18,6 +18,15 @@ type Bytes = Uint8Array;
 type Store = RootDatabase<Buffer, Buffer>;
 
 /**
+ * A compacted copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small commit. This
+ * one changes no record.
+ */
+const FIRST_BATCH: readonly Put<Bytes>[] = [
+  ['\0compacted', new Uint8Array(1)],
+  ['\0compacted', null],
+];
+
+/**
  * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
  * LMDB's syncs: that of the pages, and that of the page with the new root. By default, lmdb-js would report it
  * earlier. LMDB only writes: reads go through `LmdbReader`, which verifies each page.
@@ -149,6 +158,8 @@ export class LmdbEngine implements Engine<Bytes> {
     // The copy is opened before it gets its name, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);
     try {
+      const failure = await new Promise<DiskFailure | null>((done) => copy.commit(FIRST_BATCH, done));
+      if (failure !== null) throw new Error(failure.text);
       renameSync(copy.#file, this.#file);
     } catch (error) {
       await copy.close();
