@@ -48,11 +48,12 @@ export class LmdbFile {
     return { previous: second, latest: first };
   }
 
-  /** Reads a page of a tree, and checks that it has all its nodes. */
-  readPage(number: number, height: number): Page {
-    const page = new Page(this.#read(number, this.pageBytes, height === 1 ? KIND.leaf : KIND.branch));
-    if (!page.isComplete) throw this.badPage(number);
-    return page;
+  /**
+   * Reads a page of a tree. The caller must check that it is complete.
+   * @param into memory of the size of a page
+   */
+  readPage(number: number, height: number, into?: Buffer): Page {
+    return new Page(this.#read(number, this.pageBytes, height === 1 ? KIND.leaf : KIND.branch, into));
   }
 
   readValue(leaf: Page, index: number): Buffer {
@@ -85,10 +86,10 @@ export class LmdbFile {
     this.#fd = -1;
   }
 
-  #read(number: number, length: number, kind: number): Buffer {
+  #read(number: number, length: number, kind: number, into?: Buffer): Buffer {
     this.requirePage(number);
     this.requirePage(number + Math.ceil(length / this.pageBytes) - 1);
-    const bytes = Buffer.allocUnsafe(length);
+    const bytes = into ?? Buffer.allocUnsafe(length);
     const isWhole = this.#fill(bytes, number * this.pageBytes);
     if (!isWhole || readNumber64(bytes, HEADER.number) !== number || kindOf(bytes) !== kind)
       throw this.badPage(number);
@@ -116,10 +117,12 @@ export class LmdbFile {
     const hasTrees =
       [main, free].every(({ root, height }) => (root === NOWHERE) === (height === 0)) &&
       (meta.readUInt16LE(META.mainTree + TREE.flags) & ORDER_FLAGS) === 0;
-    if (!isMeta || !isSize || !hasTrees)
+    const transaction = readNumber64(meta, META.transaction);
+    // LMDB finds a commit by the parity of its number.
+    const isInPlace = transaction === 0 || transaction % 2 === Math.sign(position);
+    if (!isMeta || !isSize || !hasTrees || !isInPlace)
       throw this.damaged(`is not an LMDB database, or its header at byte ${position} is damaged`);
     this.pageBytes = pageBytes;
-    const transaction = readNumber64(meta, META.transaction);
     return { transaction, lastPage: readNumber64(meta, META.lastPage), main, free };
   }
 }
@@ -148,7 +151,9 @@ export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): voi
     const written = new PointerCheck(file, latest).run(fileBytes <= wholeBytes);
     // The latest commit may have followed a damaged pointer of the previous one.
     const writtenBefore = new PointerCheck(file, previous).run(false);
-    if (writtenBefore > written || latest.transaction > previous.transaction + 1)
+    // A compacted copy begins with the empty commit 0, and continues the numbers of its original.
+    const isNext = previous.transaction === 0 || latest.transaction === previous.transaction + 1;
+    if (writtenBefore > written || !isNext)
       throw file.damaged('is damaged: its two latest commits are out of order');
   } finally {
     file.close();
@@ -189,6 +194,7 @@ class PointerCheck {
     this.#markUsed(number);
     if (height === 1 && onRecord === null) return;
     const page = this.#file.readPage(number, height);
+    if (!page.isComplete) throw this.#file.badPage(number);
     this.#written = Math.max(this.#written, readNumber64(page.bytes, HEADER.transaction));
     for (const child of page.listChildren()) this.#visit(child, height - 1, onRecord);
     for (let index = 0; index < page.count && page.isLeaf; index += 1) {

@@ -1,4 +1,3 @@
-import { hash } from '../../util/hash.ts';
 import type { Key } from '../engine.ts';
 import { damaged } from '../storage-error.ts';
 
@@ -28,8 +27,15 @@ export function encodeKey(key: Key): Buffer {
   const bytes = Buffer.allocUnsafe(key.length + SUFFIX_BYTES);
   bytes.write(key, 'latin1');
   bytes[key.length] = 0;
-  bytes.writeUInt32BE(hash(0, key), key.length + 1);
+  bytes.writeInt32BE(hashBytes(bytes, 0, key.length), key.length + 1);
   return bytes;
+}
+
+/** FNV-1a, as a signed integer. It reads a key in place, because a page has dozens that no search needs as text. */
+function hashBytes(bytes: Buffer, start: number, end: number): number {
+  let sum = 0x811c9dc5 | 0;
+  for (let i = start; i < end; i += 1) sum = Math.imul(sum ^ (bytes[i] as number), 0x01000193);
+  return sum;
 }
 
 export function readNumber64(bytes: Buffer, position: number): number {
@@ -74,17 +80,18 @@ export class Page {
 
   /** @throws StorageError if a key is damaged, or a pointer leads to another node than its own */
   verifyKeys(): void {
-    let previous = '';
-    for (let index = this.isLeaf ? 0 : 1; index < this.count; index += 1) {
-      const key = this.keyAt(index);
+    const { bytes } = this;
+    const first = this.isLeaf ? 0 : 1;
+    for (let index = first; index < this.count; index += 1) {
       const node = this.#nodeAt(index);
-      const end = this.#dataOf(node);
-      const isBare = this.#endOfKey(node) === end;
-      if (isBare ? !BARE_KEYS.has(key) : this.bytes.readUInt32BE(end - 4) !== hash(0, key))
-        throw damaged(`the key ${JSON.stringify(key.slice(0, 100))} of the database is damaged`);
-      if (key <= previous)
-        throw damaged(`the index of the database is damaged near ${JSON.stringify(key.slice(0, 100))}`);
-      previous = key;
+      const end = this.#endOfKey(node);
+      const isIntact =
+        end === this.#dataOf(node)
+          ? BARE_KEYS.has(this.keyAt(index))
+          : bytes.readInt32BE(end + 1) === hashBytes(bytes, node + NODE.key, end);
+      if (!isIntact) throw damaged(`the key ${this.#quoteKey(index)} of the database is damaged`);
+      if (index > first && !this.#precedes(this.#nodeAt(index - 1), node))
+        throw damaged(`the index of the database is damaged near ${this.#quoteKey(index)}`);
     }
   }
 
@@ -121,6 +128,21 @@ export class Page {
     const bytes = this.bytes.readUInt32LE(node);
     if (this.#read16(node + NODE.flags) === F_BIGDATA) return { page: readNumber64(this.bytes, data), bytes };
     return this.bytes.subarray(data, data + bytes);
+  }
+
+  #quoteKey(index: number): string {
+    return JSON.stringify(this.keyAt(index).slice(0, 100));
+  }
+
+  #precedes(node: number, other: number): boolean {
+    const { bytes } = this;
+    const length = this.#endOfKey(node) - node;
+    const otherLength = this.#endOfKey(other) - other;
+    for (let i = NODE.key; i < length && i < otherLength; i += 1) {
+      const difference = (bytes[node + i] as number) - (bytes[other + i] as number);
+      if (difference !== 0) return difference < 0;
+    }
+    return length < otherLength;
   }
 
   #isBelow(node: number, key: Key): boolean {

@@ -109,11 +109,12 @@ export class LmdbReader {
     return page;
   }
 
-  #readPage(number: number, height: number): Page {
-    const page = this.#file.readPage(number, height);
+  #readPage(number: number, height: number, into?: Buffer): Page {
+    const page = this.#file.readPage(number, height, into);
     const checksum = crc32(page.bytes) | 0;
     const known = this.#checksums.get(number);
     if (known === checksum) return page;
+    if (!page.isComplete) throw this.#file.badPage(number);
     page.verifyKeys();
     if (known !== undefined) throw this.#file.badPage(number);
     this.#checksums.set(number, checksum);
@@ -125,6 +126,7 @@ export class LmdbReader {
    * results are well-formed and lack the hidden records. Only the original shows the loss.
    */
   #verifyChange(before: Tree, after: Tree): void {
+    const scratch = Buffer.allocUnsafe(this.#file.pageBytes);
     let replaced = new Set<number>();
     let current: number[] = [];
     for (let height = Math.max(before.height, after.height); height > 0; height -= 1) {
@@ -133,11 +135,12 @@ export class LmdbReader {
       const added = current.filter((number) => !replaced.delete(number));
       const children = new Set<number>();
       for (const number of replaced) {
-        for (const child of this.#readPage(number, height).listChildren()) children.add(child);
+        for (const child of this.#readPage(number, height, scratch).listChildren()) children.add(child);
         this.#checksums.delete(number);
       }
       replaced = children;
-      if (height > 1) current = added.flatMap((number) => this.#readPage(number, height).listChildren());
+      if (height > 1)
+        current = added.flatMap((number) => this.#readPage(number, height, scratch).listChildren());
     }
   }
 }

@@ -15,7 +15,10 @@ import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { SOAK } from '../../support/more.ts';
 
-const ITEMS = Array.from({ length: 500 }, (_, i) => [`kv/${1000 + i}`, 'x'.repeat(i % 250 === 0 ? 3000 : i % 50)] as const);
+const ITEMS = Array.from(
+  { length: 500 },
+  (_, i) => [`kv/${1000 + i}`, 'x'.repeat(i % 250 === 0 ? 3000 : i % 50)] as const,
+);
 
 let root: string;
 let whole: Buffer;

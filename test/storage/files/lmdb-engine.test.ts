@@ -1,11 +1,21 @@
 import assert from 'node:assert/strict';
-import { checkLmdbFile } from '../../../src/storage/files/lmdb-file.ts';
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { MAX_KEY_BYTES, type Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { checkLmdbFile } from '../../../src/storage/files/lmdb-file.ts';
+import { LmdbReader } from '../../../src/storage/files/lmdb-reader.ts';
+import { PAGE_BYTES } from '../../../src/storage/journal.ts';
 import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
@@ -54,6 +64,8 @@ it('stores and finds keys of the greatest length', async () => {
 it('reads what a map holds while the tree grows and shrinks, and finds no damage (seed 5)', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-tree-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'data.mdb');
+  const crashed = join(directory, 'crashed.mdb');
   const prng = new Prng(5);
   const model = new MemoryEngine<Uint8Array>();
   const drawKey = () => `k${prng.below(2000)}${'\xfa'.repeat(prng.pick([0, 0, 9, 1500]))}`;
@@ -65,8 +77,14 @@ it('reads what a map holds while the tree grows and shrinks, and finds no damage
     for (let left = prng.pick([0, 3, 300]); left > 0; left -= 1)
       batch.push([drawKey(), Buffer.alloc(prng.pick([1, 30, 501, 9000]), left)]);
     model.commit(batch, () => {});
+    const oldRoots = readFileSync(file).subarray(0, 2 * PAGE_BYTES);
     expect(await new Promise((done) => engine.commit(batch, done))).toBeNull();
-    checkLmdbFile(join(directory, 'data.mdb'));
+    checkLmdbFile(file);
+    // A crash may leave the pages of a commit without its root.
+    copyFileSync(file, crashed);
+    writeFileSync(crashed, oldRoots, { flag: 'r+' });
+    checkLmdbFile(crashed);
+    new LmdbReader(crashed).close();
     if (prng.chance(0.05)) await engine.shrink();
     if (prng.chance(0.1)) engine = await engine.close().then(() => LmdbEngine.open(directory));
     const [from, to] = [drawKey(), drawKey()].sort() as [string, string];
