@@ -294,7 +294,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a deposed owner's batch is committed in its next term",
     file: 'src/stores/raft/raft-actors.ts',
-    search: 'this.#submit(this.#ownership, this.#early.splice(0));',
+    search: 'this.#submit(ownership, this.#early.splice(0));',
     replace:
       'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); (this as any).old = Object.assign(this.#ownership, { unappended, callbacks: unappended.map(() => () => {}) }); this.#submit(this.#ownership, this.#early.splice(0));',
     test: 'test/testing/simulator/actor-run.test.ts',

@@ -45,6 +45,7 @@ it('a poll for timers ends between removed ones, and the next one continues ther
 
 it('a new leader takes over its mailboxes in several turns', async () => {
   const cluster = new RaftCluster(() => createMachine({}));
+  await cluster.run(50);
   for (const { node } of cluster.hosts)
     for (let id = 0; id < MANY; id += 1)
       node?.raftReplica?.state.items.set(`mailboxes/t/${id}/`, [0, [`t/${id}`, 1, 1, 0]]);

@@ -203,13 +203,18 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
     const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
-    const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500').then(() => cluster.ready(id));
+    const start = (id: string) =>
+      cluster.run(id, '--election-timeout-ms', '1500').then(() => cluster.ready(id));
     await Promise.all(ids.map(start));
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
     await succeed('n1', 'PUT', '/kv/kept', 1);
     for (let part = 0; part < 120; part += 1) {
-      const success = Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `seen/${part}/${i}`, value: 1 }));
+      const success = Array.from({ length: 100 }, (_, i) => ({
+        type: 'put',
+        key: `seen/${part}/${i}`,
+        value: 1,
+      }));
       await succeed('n1', 'POST', '/txn', { success });
     }
     await succeed('n3', 'POST', '/compact', {});

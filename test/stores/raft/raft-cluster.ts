@@ -26,7 +26,11 @@ export class RaftCluster {
   applyPauseMs = 0;
   readonly #schedule = new Schedule();
 
-  constructor(machineAt: (node: string) => AnyStateMachine, settings: Partial<RaftSettings> = {}, sliceCost?: number) {
+  constructor(
+    machineAt: (node: string) => AnyStateMachine,
+    settings: Partial<RaftSettings> = {},
+    sliceCost?: number,
+  ) {
     this.hosts = NAMES.map(
       (name, seed) =>
         new SimulatedHost(name, NAMES, {

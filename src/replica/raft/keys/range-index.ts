@@ -73,7 +73,8 @@ function split<T>(tree: Tree<T>, node: Node<T>): [Tree<T>, Tree<T>] {
 
 function join<T>(before: Tree<T>, after: Tree<T>): Tree<T> {
   if (before === null || after === null) return before ?? after;
-  if (fmix32(before.serial) > fmix32(after.serial)) return link(before, before.left, join(before.right, after));
+  if (fmix32(before.serial) > fmix32(after.serial))
+    return link(before, before.left, join(before.right, after));
   return link(after, join(before, after.left), after.right);
 }
 
