@@ -30,6 +30,6 @@ export function hasLog(workload: string): boolean {
 }
 
 /** Whether a handler serves this workload (docs/handlers.md). The key-value stores are part of the node itself. */
-export function hasHandler(workload: Workload): boolean {
+export function hasHandler(workload: string): boolean {
   return workload !== 'lin-kv' && workload !== 'ryw-kv' && workload !== 'lww-kv';
 }

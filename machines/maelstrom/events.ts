@@ -1,10 +1,13 @@
 import type { GossipMessage } from '../gossip/messages.ts';
 import type { Json } from '../json.ts';
-import type { ClientOperation, ClientOutcome } from '../operations.ts';
+import type { ClientOperation, ClientOutcome, JsonEvent } from '../operations.ts';
 import type { PeerMessage } from '../raft/events.ts';
 
 /** The messages between nodes. The workload decides which of them a cluster uses. */
 export type NodeMessage = PeerMessage | GossipMessage;
+
+/** A message for a user's protocol, from a node, a client or a service. Only the user's chart interprets its body. */
+export type RawMessage = { readonly type: 'raw'; readonly from: string; readonly body: JsonEvent };
 
 /** A valid request of a client. */
 export type ClientRequest = {
@@ -69,7 +72,7 @@ export type MaelstromEvent =
       readonly text: string;
     }
   /** Messages of other nodes, in order. */
-  | { readonly type: 'peers.received'; readonly messages: readonly NodeMessage[] }
+  | { readonly type: 'peers.received'; readonly messages: readonly (NodeMessage | RawMessage)[] }
   /** The outcomes of submitted requests. */
   | { readonly type: 'answers.ready'; readonly answers: readonly ClientAnswer[] }
   /** End of input, SIGTERM or SIGINT. */
@@ -99,7 +102,7 @@ export type MaelstromEffect =
   /** Pass these client requests to the protocol. */
   | { readonly type: 'submit'; readonly requests: readonly ClientRequest[] }
   /** Pass these messages of other nodes to the protocol. */
-  | { readonly type: 'deliver'; readonly messages: readonly NodeMessage[] }
+  | { readonly type: 'deliver'; readonly messages: readonly (NodeMessage | RawMessage)[] }
   /** Finish the open requests that need no further input, and answer with `drain.completed`. */
   | { readonly type: 'drain' }
   /** Flush the output and end the process. */

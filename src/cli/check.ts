@@ -1,3 +1,5 @@
+import { isProtocol } from '../maelstrom/protocol/load.ts';
+import type { UserProtocol } from '../testing/model-check/protocol.ts';
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve, sep } from 'node:path';
@@ -23,11 +25,18 @@ const warn = warnAs('check');
 
 const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
 
+/** The bounds of a user's protocol. */
+const OWN_LIMITS = new Map([
+  ['nodes', { min: 1, max: 9, help: 'number of nodes (default: 3)' }],
+  ['crashes', { min: 0, max: 9, help: 'crashes that keep only the durable fields (default: 0)' }],
+  ['timeouts', { min: 0, max: 99, help: 'timers that fire at each node (default: no limit)' }],
+]);
+
 const CHECK = command(
   'check',
-  `Explores every order of events, messages, timers and results in a few durable actors, or in one of Actorum's protocols. If a property can be violated, it prints the shortest counterexample.
+  `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints the shortest counterexample.
 
-The file is a module for "actorum serve --actors" that exports a scenario (docs/test-your-actors.md). The protocols are listed below, with options that bound the search. Without these options, raft and ownership run several searches, each from a situation in which a rule matters. A property that no search could have violated is reported as "not exercised".`,
+The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). Actorum's protocols are listed below, with options that bound the search. Without these options, raft and ownership run several searches, each from a situation in which a rule matters. A property that no search could have violated is reported as "not exercised".`,
 )
   .usage('<file | protocol> [options]')
   .argument('[subject...]')
@@ -38,6 +47,7 @@ The file is a module for "actorum serve --actors" that exports a scenario (docs/
   .option('--test <file>', 'write the counterexample as a Vitest test')
   .option('--json', 'print the result as JSON only');
 for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
+CHECK.addHelpText('after', helpList('A file with your own protocol:', [...OWN_LIMITS].map(([limit, { help }]) => [`--${limit} <n>`, help])));
 for (const { name, purpose, limits } of PROTOCOLS) {
   const entries = Object.entries(limits).map(
     ([limit, { help, usual }]) => [`--${limit} <n>`, `${help} (default: ${usual})`] as const,
@@ -49,6 +59,7 @@ CHECK.addHelpText(
   `
 Examples:
   npx actorum check examples/order/order.ts
+  npx actorum check examples/protocols/paxos.ts --crashes 1
   npx actorum check raft --timeouts 2 --writes 1
 
 Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete search or invalid usage.`,
@@ -64,7 +75,7 @@ const MAX_STATES_OF_PART = 2_000_000;
 
 /** One search, with the code that makes its model in a test. */
 type Search = Omit<FinishedSearch, 'result'> & {
-  readonly recipe: Recipe;
+  readonly recipe: Recipe | null;
   /** The code for a test in this file. */
   readonly code: (test: string) => Parameters<typeof testOf>[1];
 };
@@ -101,7 +112,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
   const subjects = isPath(name)
-    ? await scenariosIn(name, [...bounds.keys()])
+    ? await subjectsIn(name, bounds)
     : [{ name, searches: listSearches(name, known, bounds) }];
   const print = (text: string) => given.json || process.stdout.write(text);
   const all: FinishedSearch[] = [];
@@ -210,14 +221,40 @@ function listSearches(
   }));
 }
 
-async function scenariosIn(path: string, given: readonly string[]): Promise<readonly Subject[]> {
-  if (given[0] !== undefined) {
+function createProtocolSearch(path: string, protocol: UserProtocol, given: ReadonlyMap<string, string>): Search {
+  const bounds: { [limit: string]: number } = {};
+  for (const [limit, text] of given) {
+    const range = OWN_LIMITS.get(limit);
+    if (range === undefined) {
+      const possible = [...OWN_LIMITS.keys()].map((name) => `--${name}`);
+      throw new UsageError(`${path} has no --${limit}`, `it takes ${inWords(possible)}`);
+    }
+    bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
+  }
+  const model = protocol.model(bounds);
+  return {
+    model,
+    recipe: null,
+    bounds: model.bounds ?? '',
+    code: (test) => ({
+      imports: [],
+      from: `import protocol from '${pathFrom(test, path)}';`,
+      model: `protocol.model(${JSON.stringify(bounds)})`,
+    }),
+  };
+}
+
+async function subjectsIn(path: string, bounds: ReadonlyMap<string, string>): Promise<readonly Subject[]> {
+  const loaded = await loadUnderTest(path);
+  if (isProtocol<UserProtocol>(loaded.default))
+    return [{ name: path, searches: [createProtocolSearch(path, loaded.default, bounds)] }];
+  const [limit] = bounds.keys();
+  if (limit !== undefined) {
     throw new UsageError(
-      `--${given[0]} applies only to the built-in protocols`,
+      `--${limit} applies only to protocols`,
       `leave it out; ${path} sets its own limits`,
     );
   }
-  const loaded = await loadUnderTest(path);
   const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
   if (exported.length === 0) {
     const guessed = scenarioIn(loaded, path);
@@ -284,8 +321,9 @@ function formatLimits(limits: ProtocolSearch['limits']): string {
 }
 
 /** The result as docs/test-your-actors.md describes it. */
-function toJson(result: CheckResult, { prelude = [] }: Model): object {
-  const { verdict, states, depth, complete, property, violation, cycle, unexercised } = result;
+function toJson(result: CheckResult, { prelude = [], listGaps }: Model): object {
+  const { verdict, states, depth, complete, property, violation, cycle } = result;
+  const unexercised = [...result.unexercised, ...(listGaps?.() ?? [])];
   const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
   const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };
   return {

@@ -1,3 +1,5 @@
+import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
+import { TOPOLOGIES } from '../testing/workloads/topologies.ts';
 import { type Command, Option, type OptionValues } from 'commander';
 import { faultHelp } from '../testing/faults/grammar.ts';
 import { FAULTS } from '../testing/faults/index.ts';
@@ -5,7 +7,7 @@ import { NUMBERS } from '../testing/simulator/options.ts';
 import { BUG_NAMES } from '../testing/simulator/planted-bugs.ts';
 import { RUN_OPTIONS, readFixed } from '../testing/simulator/read-options.ts';
 import { inWords, UsageError } from '../util/usage.ts';
-import { command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
+import { choice, choices, command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
 import { inspectOption, inspectUrlOption, readObservers, traceOption } from './observers.ts';
 
 const DRAWN = 'Chosen from the seed unless specified:';
@@ -63,6 +65,9 @@ const SIM = command(
       'run the XState machines of this module as durable actors (docs/test-your-actors.md)',
     ).conflicts(['workload', 'valueBytes']),
   )
+  .addOption(
+    new Option('--protocol <file>', 'run your own chart on every node (docs/write-a-protocol.md)').conflicts(['actors', 'workload', 'valueBytes', 'bug']),
+  )
   .option('--seed <n>', 'seed of the run (default: random, printed)', seed)
   .option(
     '--test-count <n>',
@@ -80,6 +85,8 @@ const SIM = command(
   .option('--json', 'print the result as JSON only')
   .option('--help-all', 'also explain each fault, and the less common options')
   .optionsGroup(RARE)
+  .option('--topology <name>', 'with --protocol: as in "actorum test"', choice(TOPOLOGIES))
+  .option('--consistency-models <list>', 'with --protocol: as in "actorum test"', choices('--consistency-models', CONSISTENCY_MODELS))
   .option('--tail', 'print the end of the event log even after a success')
   .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
   .addHelpText('after', helpList('Faults:', FAULTS.map(faultHelp)))
@@ -108,7 +115,9 @@ export type SimArguments = NonNullable<ReturnType<typeof readArguments>>;
 export function readArguments(args: readonly string[]) {
   const given = parse(SIM, args);
   if (given === null) return null;
-  const { actors, testCount: runs } = given;
+  const { actors, protocol, topology, consistencyModels, testCount: runs } = given;
+  if (protocol === undefined && (topology ?? consistencyModels) !== undefined)
+    throw new UsageError('--topology and --consistency-models need --protocol', 'leave them out');
   if ((given.inspect ?? given.inspectUrl) !== undefined && runs > 1) {
     const option = given.inspect === undefined ? '--inspect-url' : '--inspect';
     throw new UsageError(
@@ -118,7 +127,9 @@ export function readArguments(args: readonly string[]) {
   }
   return {
     /** The options that were given. The seed draws the others. */
-    fixed: readFixed({ ...runTexts(SIM, given), actors }),
+    fixed: readFixed({ ...runTexts(SIM, given), actors, protocol }),
+    protocol,
+    settings: { topology, consistencyModels },
     /** The first seed; null for a random one. */
     seed: given.seed ?? null,
     runs,

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
-import { replyTo, type Task } from '../testing/simulator/task.ts';
-import { loadActors } from './sim.ts';
+import { MODULE_RUNS, replyTo, type Task } from '../testing/simulator/task.ts';
+import { loadActors, registerProtocol } from './sim.ts';
 
 /** A process of `processPool` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
 
@@ -22,4 +22,8 @@ process.on('SIGINT', () => {});
 process.stdout.write = () => true;
 if (process.argv[2]) await loadActors(process.argv[2]);
 
-export default (task: Task) => replyTo(task);
+export default async (task: Task) => {
+  const file = task.options.protocol?.file;
+  if (file !== undefined && !MODULE_RUNS.has(file)) await registerProtocol(file);
+  return replyTo(task);
+};

@@ -1,3 +1,6 @@
+import { loadProtocol } from '../maelstrom/protocol/load.ts';
+import { checkReceivers, countNodes, type ProtocolDefinition } from '../testing/scenario/protocol.ts';
+import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
@@ -14,7 +17,7 @@ import { replayCommand, type SimulationOptions, simulatedNodes } from '../testin
 import { checkNames, linkOf, optionsFor } from '../testing/simulator/read-options.ts';
 import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
-  ACTOR_RUNS,
+  MODULE_RUNS,
   type Outcome,
   type Reply,
   type Run,
@@ -48,6 +51,12 @@ export async function simCommand(args: readonly string[], openPool = processPool
   if (scenario?.guess) warn(guessNote(String(actors), scenario));
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
+  if (given.protocol !== undefined) {
+    const protocol = await registerProtocol(given.protocol);
+    given.fixed.protocol = { file: given.protocol, workload: protocol.workload, nodes: countNodes(protocol) };
+    given.fixed.settings = given.settings;
+    if (protocol.workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
+  }
   if (given.runs === 1) return runOne(given, seed);
   const jobs = given.jobs ?? availableParallelism();
   return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
@@ -57,8 +66,15 @@ export async function simCommand(args: readonly string[], openPool = processPool
 export async function loadActors(file: string): Promise<Scenario> {
   const scenario = await loadScenario(file);
   requestsOf(scenario);
-  ACTOR_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
+  MODULE_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
   return scenario;
+}
+
+/** Lets this process perform runs with the protocol of a module. */
+export async function registerProtocol(file: string): Promise<ProtocolDefinition> {
+  const protocol = await loadProtocol<ProtocolDefinition>(file);
+  MODULE_RUNS.set(file, (...given) => new ProtocolRun(protocol, ...given));
+  return protocol;
 }
 
 /** Performs a single run in this process, with a trace or a live page if requested. */
@@ -128,7 +144,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
   if (unseen?.length)
     print(
-      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether the scenario is missing an event.`,
+      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether ${given.protocol ? 'the protocol is missing a request' : 'the scenario is missing an event'}.`,
     );
   for (const [mode, { acknowledged, lost }] of writes) {
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;

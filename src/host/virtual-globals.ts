@@ -59,6 +59,18 @@ export function withVirtualGlobals<T>(timeMs: number, seed: () => number, run: (
   }
 }
 
+/** Calls a function that must not use the clock or `Math.random`. If it does, `refuse` gets the name of the global. */
+export function withForbiddenGlobals<T>(refuse: (name: string) => never, run: () => T): T {
+  const usual = [Date, Math.random] as const;
+  globalThis.Date = createVirtualDate(() => refuse('the time of Date'));
+  Math.random = () => refuse('Math.random()');
+  try {
+    return run();
+  } finally {
+    [globalThis.Date, Math.random] = usual;
+  }
+}
+
 /**
  * Makes `node:crypto` follow `withVirtualGlobals`, too. Modules keep the functions that they import, so call this before
  * they are loaded. Outside of `withVirtualGlobals` the functions stay as they are.

@@ -14,6 +14,9 @@ import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
 import type { NodeOptions } from './replica.ts';
 
+/** What writes to a directory: one of our workloads, or a user's protocol with its name. */
+type DataKind = Workload | `the protocol ${string}`;
+
 /** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
 const SCRUB = { records: 500, pauseMs: 20 } as const;
 
@@ -62,7 +65,7 @@ export function volatileStorage(): NodeStorage {
  */
 export async function directoryStorage(
   path: string,
-  workload: Workload,
+  workload: DataKind,
   warn: (text: string) => void,
   accept?: Accept,
 ): Promise<NodeStorage> {
@@ -138,7 +141,7 @@ export async function directoryStorage(
  */
 export async function openStorage(
   dataDir: string,
-  workload: Workload,
+  workload: DataKind,
   log: Pick<Logger, 'warn' | 'error'>,
   {
     option = '--data-dir',
@@ -176,7 +179,7 @@ function contentOf({ term, last, store, counters }: Superblock): string | null {
 }
 
 /** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
-function checkWorkload(superblock: Superblock, workload: Workload): void {
+function checkWorkload(superblock: Superblock, workload: DataKind): void {
   const content = contentOf(superblock);
   const expected = hasHandler(workload)
     ? `data of ${workload}`

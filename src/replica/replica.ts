@@ -1,6 +1,6 @@
 import { Subject } from 'rxjs';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
-import type { ClientAnswer, ClientRequest, NodeMessage } from '../../machines/maelstrom/events.ts';
+import type { ClientAnswer, ClientRequest, NodeMessage, RawMessage } from '../../machines/maelstrom/events.ts';
 import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
@@ -84,8 +84,10 @@ export type ReplicaOptions = {
  * The interface through which the Maelstrom I/O layer drives a node. Implemented by `Member`, and by `ClusterNode`,
  * which adds durable actors.
  */
-export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' | 'endTurn'> & {
+export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'endTurn'> & {
   readonly replica: Replica;
+  /** Only the core of a user's protocol gets raw messages. */
+  deliver(messages: readonly (NodeMessage | RawMessage)[]): void;
   /** Prepares a graceful stop by transferring leadership, and then calls `done`. */
   handOver?(done: () => void): void;
   /** Called when the node exits. */
@@ -95,7 +97,7 @@ export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'deliver' 
 export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
   /** Simulation only: the number of deploys so far. Selects which version of the actors' machines the node runs. */
   readonly build?: number;
-  /** Creates the `NodeCore` for a node that runs durable actors, in place of a plain `Member`. */
+  /** Creates the `NodeCore` for a node that runs durable actors or a user's protocol, in place of a plain `Member`. */
   readonly createCore?:
     | ((
         id: string,

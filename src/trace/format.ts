@@ -192,3 +192,6 @@ export const SERVICE_NAMES: readonly string[] = ['lin-kv', 'seq-kv', 'lww-kv', '
 
 /** The name of a node before it gets `init`. */
 export const NAMELESS = '?';
+
+/** The address to which `actorum node --report-steps` sends the cause of each step, for `actorum test`. */
+export const MONITOR = 'actorum:monitor';

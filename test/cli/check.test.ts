@@ -155,7 +155,7 @@ describe('actorum check', () => {
     [['nothing.ts'], /no file "nothing.ts"/],
     [
       [join(ROOT, 'examples/order/order.ts'), '--nodes', '3'],
-      /--nodes applies only to the built-in protocols/,
+      /--nodes applies only to protocols/,
     ],
     [[join(ROOT, 'machines/json.ts')], /exports no machine/],
   ])('%j: says what is wrong', async (args, message) => {

@@ -68,8 +68,8 @@ function linesOf(model: Model, start: Violation['start'], steps: readonly TraceS
     const others = alsoChanged(model, before, step).map(
       (name) => `; ${name}: ${model.show(world.actors[name])}`,
     );
-    const text = model.describe?.(event) ?? eventText(event, before.actors[actor]);
-    return [actor, text, model.show(world.actors[actor]) + others.join('')];
+    const text = model.describe?.(event, before.actors[actor]) ?? eventText(event, before.actors[actor]);
+    return [actor, text, model.show(world.actors[actor], before.actors[actor]) + others.join('')];
   });
 }
 

@@ -23,3 +23,6 @@ export { type ReplayStep, replay } from './replay.ts';
 export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 export type { ScenarioModel } from './scenario.ts';
 export { scenario } from './scenario.ts';
+export { protocol, type ProtocolBounds, type UserProtocol } from './protocol.ts';
+export type { ProtocolDefinition, ProtocolOptions, RequestBody, Snapshots as NodeSnapshots } from '../scenario/protocol.ts';
+export type { NodeDefinition, ProtocolInput, SendEvent } from '../../maelstrom/protocol/step.ts';

@@ -1,3 +1,4 @@
+import { least, min } from 'd3-array';
 import { Effects } from './effects.ts';
 import type { Model, Property, Sent, World } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
@@ -17,7 +18,7 @@ type State = {
   readonly messages: readonly number[];
 };
 type Edge = { readonly event: number; readonly to: number; readonly isFair: boolean };
-type Node = { readonly state: State; edges: readonly Edge[]; readonly before: number; readonly by: number };
+type Node = { readonly state: State; edges: readonly Edge[]; readonly before: number; readonly by: number; readonly isLoss: boolean };
 
 export type LivenessResult<L, S, E> = {
   readonly states: number;
@@ -64,9 +65,11 @@ class Graph<L, E, S> {
       explored += 1;
     }
     // A state that was not explored has no edges yet, so it only looks as if a run ended there.
-    const component = this.#components().find(
+    const traps = this.#components().filter(
       (nodes) => nodes.every((id) => id < explored) && this.#canStay(nodes),
     );
+    // States are numbered breadth first, so the lowest number has the shortest trace.
+    const component = least(traps, (nodes) => min(nodes));
     return {
       states: this.#nodes.length,
       complete: explored === this.#nodes.length,
@@ -75,7 +78,7 @@ class Graph<L, E, S> {
   }
 
   /** The number of a state; -1 if the property holds in it. */
-  #idOf(state: State, before: number, by: number): number {
+  #idOf(state: State, before: number, by: number, isLoss = false): number {
     const messages = [...state.messages]
       .sort((one, other) => one - other)
       .filter((message, i, all) => message !== all[i - 1] || !this.#isMerged(message));
@@ -84,7 +87,7 @@ class Graph<L, E, S> {
     if (known !== undefined) return known;
     const id = this.#property.holds(this.#worldOf(state)) ? -1 : this.#nodes.length;
     this.#ids.set(key, id);
-    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], before, by });
+    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], before, by, isLoss });
     return id;
   }
 
@@ -98,7 +101,7 @@ class Graph<L, E, S> {
 
   #edgesOf(from: number, { locals, shared, messages }: State): readonly Edge[] {
     const edges: Edge[] = [];
-    const take = (event: number, after: number, left: readonly number[], isFair: boolean) => {
+    const take = (event: number, after: number, left: readonly number[], isFair: boolean, into = edges) => {
       const actor = this.#effects.receivers[event] as number;
       for (const { local, sent, note, error } of this.#effects.of(actor, locals[actor] as number, event)) {
         if (error !== null) continue;
@@ -107,7 +110,7 @@ class Graph<L, E, S> {
           shared: note === 0 ? after : this.#effects.record(after, actor, note),
           messages: [...left, ...sent],
         };
-        edges.push({ event, to: this.#idOf(next, from, event), isFair });
+        into.push({ event, to: this.#idOf(next, from, event), isFair });
       }
     };
     for (const [i, message] of messages.entries()) {
@@ -118,6 +121,11 @@ class Graph<L, E, S> {
     }
     for (const { event, shared: after, isCertain } of this.#effects.externalEventsOf(shared)) {
       take(event, after, messages, isCertain);
+    }
+    // Faults lead to further states, but are no edges: a fair run cannot repeat them for ever.
+    for (const [i, message] of this.#model.lossOf === undefined ? [] : messages.entries()) {
+      this.#idOf({ locals, shared, messages: messages.toSpliced(i, 1) }, from, message, true);
+      take(message, shared, messages, false, []);
     }
     return edges;
   }
@@ -183,8 +191,9 @@ class Graph<L, E, S> {
     const entry = Math.min(...component);
     const trace: TraceStep<L, S, E>[] = [];
     for (let id = entry; id > 0; id = (this.#nodes[id] as Node).before) {
-      const { by, state } = this.#nodes[id] as Node;
-      trace.push(this.#stepOf(by, state));
+      const { by, state, isLoss } = this.#nodes[id] as Node;
+      const step = this.#stepOf(by, state);
+      trace.push(isLoss ? { ...step, event: this.#model.lossOf?.(step.event) ?? step.event } : step);
     }
     return {
       property: this.#property.name,

@@ -23,16 +23,17 @@ const SCRIPT = new URL('./check-worker.js', import.meta.url);
 
 /**
  * Lets several threads search together.
+ * @param recipe null for a model that needs a single thread
  * @param count the number of threads, this one included
  * @param maxStates the most states for which there will be room
  * @returns the option for the search, and a function that ends the threads
  */
 export function threadsFor(
-  recipe: Recipe,
+  recipe: Recipe | null,
   count: number,
   maxStates: number,
 ): { readonly barrier?: SearchOptions['barrier']; readonly end: () => void } {
-  if (count < 2 || !existsSync(fileURLToPath(SCRIPT))) return { end: () => {} };
+  if (recipe === null || count < 2 || !existsSync(fileURLToPath(SCRIPT))) return { end: () => {} };
   const workers: Worker[] = [];
   return {
     barrier(states) {

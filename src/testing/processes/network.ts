@@ -1,3 +1,4 @@
+import { MONITOR } from '../../trace/format.ts';
 import { DelayLine } from '../../host/delay-line.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { MessageLog } from '../../util/message-log.ts';
@@ -6,7 +7,7 @@ import { Tally } from '../../util/tally.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
-import { createServices, type Service } from './services.ts';
+import { createServices, type Service } from '../workloads/services.ts';
 
 /**
  * The network between nodes and clients, as in Maelstrom. Messages between nodes take time, and faults can drop, repeat
@@ -36,6 +37,8 @@ export type NetworkOptions = {
   readonly onNote?: (node: string, text: string) => void;
   /** Called for every message between nodes when it is sent, also if it will be lost. */
   readonly onPeerMessage?: (message: Message) => void;
+  /** Called when the node of a user's protocol reports a step. Such a report is not part of the traffic. */
+  readonly onStepReport?: ((node: string, body: Message['body']) => void) | undefined;
   /** Called for every message when it is sent, when it arrives, and when it is lost; `text` has its envelope. */
   readonly onTraffic?: ((event: 'send' | 'recv' | 'lost', text: string) => void) | undefined;
   /** Records every message, and whether it arrived; null without a trace. */
@@ -123,6 +126,8 @@ export class Network {
     const { message, text, oddity } = read;
     if (oddity !== undefined) this.onNote(sender, oddity);
     const { src, dest } = message;
+    const { onStepReport } = this.#options;
+    if (dest === MONITOR && onStepReport) return onStepReport(sender, message.body);
     if (src !== sender) {
       // Maelstrom's own demo/python/raft.py forwards requests with the client as `src`.
       if (!this.#nodes.has(src) && !this.#clients.has(src) && !this.#services.has(src))

@@ -153,7 +153,7 @@ export function checkRun(
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
   const isTooLittle = availability !== null && share < availability && options.rate > 0;
-  const verdict = options.rate === 0 && !options.workload.settles ? { ...checked, ...WITHOUT_LOAD } : checked;
+  const verdict = options.rate === 0 && !options.workload.settles && checked.valid !== false ? { ...checked, ...WITHOUT_LOAD } : checked;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
   const missed = notExercised(run);
@@ -174,7 +174,7 @@ export function checkRun(
           ? []
           : interrupted
             ? [{ kind: 'fair', mark: 'UNKNOWN', text: 'interrupted before the end' }]
-            : share > 0 || options.rate === 0
+            : share > 0 || options.rate === 0 || options.workload.script
               ? []
               : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
   const valid = worstOf([verdict.valid, ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown'))]);

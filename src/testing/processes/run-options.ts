@@ -1,3 +1,4 @@
+import type { PropertyMonitor } from '../scenario/property-monitor.ts';
 import { join } from 'node:path';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
@@ -51,6 +52,8 @@ export type RunHost = {
   readonly tell: (timeMs: number, text: string) => void;
   /** Called for each line of the logs that `RunOptions.logs` names. */
   readonly log?: (timeMs: number, text: string) => void;
+  /** Checks the properties of a user's protocol. */
+  readonly monitor?: PropertyMonitor | undefined;
   /** Receives the trace; if absent, nothing is recorded. */
   readonly trace?: TraceHost | null;
 };

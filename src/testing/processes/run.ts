@@ -1,3 +1,4 @@
+import type { Cause } from '../../maelstrom/protocol/step.ts';
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
@@ -63,7 +64,7 @@ export class Run {
   #clients = FIRST_CLIENT;
 
   constructor(options: RunOptions, host: RunHost) {
-    const { nowMs, interrupted, trace, logDir } = host;
+    const { nowMs, interrupted, trace, logDir, monitor } = host;
     this.options = options;
     this.#host = host;
     this.#startMs = nowMs();
@@ -81,6 +82,7 @@ export class Run {
         options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
+      onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause)),
       onPeerMessage: (message) => this.leaders.watch(message),
       tracer: this.trace?.tracer ?? null,
     });
@@ -195,11 +197,11 @@ export class Run {
   }
 
   async #loadAndFaults(runner: ClientRunner): Promise<void> {
-    const { rate, concurrency, timeMs } = this.options;
+    const { rate, concurrency, timeMs, workload } = this.options;
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const working = runner.run(concurrency, pace);
+    const working = workload.script ? Promise.all(workload.script.map((call) => runner.performer(-1)(call))) : runner.run(concurrency, pace);
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
@@ -275,7 +277,7 @@ export class Run {
       onLate: (node, problem) => this.#noteLate(node, problem, limitMs),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
-    if (workload.settles && !this.#abandoned.aborted) {
+    if ((workload.settles || this.#host.monitor?.isWaiting) && !this.#abandoned.aborted) {
       this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
       await sleepActive(settleMs, this.#abandoned);
     }

@@ -23,6 +23,8 @@ export type ClientsOptions = {
   readonly keys: number;
   /** The size of written values in messages; 0 for plain numbers. The history always contains numbers. */
   readonly valueBytes: number;
+  /** Whether clients pause before they repeat a final call. A user's node may refuse it for ever. */
+  readonly backsOff?: boolean;
   /** Called when an operation has ended. */
   onEnd(ended: EndedCall): void;
 };
@@ -65,6 +67,8 @@ export class Clients {
 
   /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
   run(opsPerSecond: number, untilMs: number): void {
+    const { script } = this.#options.workload;
+    if (script !== undefined) return this.#runScript(script, untilMs);
     if (opsPerSecond === 0) return;
     const waitMs = () => this.#prng.waitMs(opsPerSecond);
     for (let client = 0; client < this.#options.count; client += 1) {
@@ -87,6 +91,24 @@ export class Clients {
     }
   }
 
+  /** Makes each call once, when its node is up. In some runs the calls overlap, and in others they are far apart. */
+  #runScript(script: readonly Call[], untilMs: number): void {
+    const fromMs = this.#prng.between(0, untilMs / 4);
+    const spanMs = this.#prng.pick([5, 100, untilMs / 2]);
+    for (const [client, call] of script.entries()) {
+      const send = () => {
+        if (this.#network.isUp(call.node)) this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {});
+        else this.#schedule.after(RECONNECT_MS, send);
+      };
+      this.#schedule.after(fromMs + this.#prng.between(0, spanMs), send);
+    }
+  }
+
+  #retry(attempt: () => void): void {
+    if (this.#options.backsOff) this.#schedule.after(REPEAT_MS, attempt);
+    else attempt();
+  }
+
   /** Whether the workload has plain reads and writes, for `single`. */
   get takesSingles(): boolean {
     return this.#drawn.single !== undefined;
@@ -107,7 +129,7 @@ export class Clients {
     const next = (call: Call | undefined) => {
       if (call === undefined) return done();
       this.#perform(`c-${node}`, -1, process, call, (outcome) =>
-        next(isServed(outcome) ? calls.next().value : call),
+        isServed(outcome) ? next(calls.next().value) : this.#retry(() => next(call)),
       );
     };
     const first = calls.next().value;
@@ -120,7 +142,7 @@ export class Clients {
   #probe(node: string, done: () => void): void {
     const client = this.#options.count + this.#options.nodes.indexOf(node);
     this.#perform(`c-${node}`, client, this.#processes++, { ...this.#drawn.next(client), node }, (outcome) =>
-      isServed(outcome) ? done() : this.#probe(node, done),
+      isServed(outcome) ? done() : this.#retry(() => this.#probe(node, done)),
     );
   }
 

@@ -1,3 +1,4 @@
+import { SERVICE_NAMES } from '../../trace/format.ts';
 import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
@@ -89,8 +90,11 @@ export class Cluster {
 
   /** Starts all nodes except the spares, and starts the faults. */
   start(): void {
+    const { nemesis, timedFaults, protocol, syncMs } = this.#options.options;
+    // A user's nodes start at the same moment, so that only faults can lose their first messages.
+    if (protocol !== undefined) this.#syncMs = 0;
     for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
-    const { nemesis, timedFaults } = this.#options.options;
+    this.#syncMs = syncMs;
     if (timedFaults === undefined) this.faults.begin(nemesis);
     else for (const inject of timedFaults) this.faults.repeat(inject);
   }
@@ -148,6 +152,7 @@ export class Cluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries, ...(isSmall && SMALL_MESSAGES) },
       joins,
+      isUserProtocol: options.protocol !== undefined,
       createCore: this.#options.createCore,
       ...(store === undefined ? {} : { store }),
       syncMs: () => this.#syncMs,
@@ -156,7 +161,7 @@ export class Cluster {
       onFailure: () => this.#reviveLater(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
-        if (dest.startsWith('c')) network.sendForClient(src, dest, body);
+        if (dest.startsWith('c') || SERVICE_NAMES.includes(dest)) network.sendForClient(src, dest, body);
         else network.send(src, dest, body);
       },
     });

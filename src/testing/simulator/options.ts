@@ -1,3 +1,4 @@
+import type { Settings } from '../workloads/workload.ts';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
 import { Prng } from '../../util/prng.ts';
@@ -8,6 +9,7 @@ import {
   formatNemesis,
   formatTimedFaults,
   type Injection,
+  readNemesis,
   someFault,
   type TimedFault,
 } from '../faults/grammar.ts';
@@ -22,6 +24,10 @@ export type SimulationOptions = {
   readonly workload: Workload;
   /** A module with the user's machines. Clients then use these in place of keys, on nodes of ryw-kv. */
   readonly actors?: string;
+  /** The nodes run a user's protocol in place of ours. */
+  readonly protocol?: SimulatedProtocol;
+  /** Options of that protocol's workload. */
+  readonly settings?: Settings;
   readonly nodes: number;
   /** Virtual seconds under faults; recovery and the final reads follow. */
   readonly seconds: number;
@@ -63,6 +69,9 @@ export type SimulationOptions = {
    */
   readonly onlyLines?: boolean;
 };
+
+/** The module of `--protocol`, with its workload and its default number of nodes. */
+export type SimulatedProtocol = { readonly file: string; readonly workload: Workload | null; readonly nodes: number };
 
 /** A crash in a certain commit of this node. Commits are counted from 1, across all restarts. */
 export type CrashPoint = {
@@ -238,14 +247,46 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
   };
 }
 
+/** A run of a user's protocol has each of these faults with a chance of a half, in one of its strengths. */
+const PROTOCOL_FAULTS = [
+  ['kill@0.5', 'kill@2'],
+  ['partition@0.3', 'partition@1'],
+  ['pause@0.3'],
+  ['loss:0.05', 'loss:0.2'],
+  ['duplicate:0.1', 'duplicate:0.5'],
+  ['late:0.02'],
+];
+
+/** The options that a seed draws for a user's protocol. */
+export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): SimulationOptions {
+  const drawn = drawOptions(seed, protocol.workload ?? 'echo');
+  const prng = new Prng(seed ^ 0xfa17);
+  const faults = PROTOCOL_FAULTS.filter(() => prng.chance(0.5)).map((strengths) => prng.pick(strengths));
+  return {
+    ...drawn,
+    protocol,
+    nodes: protocol.nodes,
+    opsPerSecond: prng.pick([10, 20, 40]),
+    concurrency: prng.pick([3, 6]),
+    valueBytes: 0,
+    // No client repeats one of the protocol's own requests, so a crash must not undo the step that has taken it.
+    syncMs: protocol.workload === null ? 0 : drawn.syncMs,
+    journalBytes: 0,
+    nemesis: readNemesis(faults.join() || 'none'),
+  };
+}
+
 /** The seed, and the options that it does not draw: names of the command line, each with its value. */
 export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
-  const { seed, workload, mode, crashAt, timedFaults, moves = [], bug } = options;
-  const drawn = drawOptions(seed, workload, options.actors !== undefined);
+  const { seed, workload, mode, crashAt, timedFaults, moves = [], bug, protocol, settings } = options;
+  const drawn = protocol ? drawProtocolOptions(seed, protocol) : drawOptions(seed, workload, options.actors !== undefined);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
     actors: options.actors,
-    workload: options.actors === undefined ? unless(workload, drawOptions(seed).workload) : null,
+    protocol: protocol?.file,
+    topology: settings?.topology,
+    'consistency-models': settings?.consistencyModels?.join(),
+    workload: (options.actors ?? protocol) === undefined ? unless(workload, drawOptions(seed).workload) : null,
     mode: unless(mode, drawn.mode),
     seed,
     ...Object.fromEntries(

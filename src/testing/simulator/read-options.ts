@@ -5,6 +5,7 @@ import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.t
 import { readMoves } from './moves.ts';
 import {
   drawOptions,
+  drawProtocolOptions,
   faultsFor,
   givenOf,
   MAX_CLIENTS,
@@ -68,8 +69,9 @@ export function readFixed(given: Given): Fixed {
     fixed.mode = oneOf('--mode', mode, MODES);
   }
   const nemesis = textOf('nemesis');
-  if (nemesis !== undefined)
-    fixed.nemesis = readNemesis(nemesis, faultsFor(fixed.workload ?? 'lin-kv', fixed.actors !== undefined));
+  // A user's protocol can have the faults of any workload without a log.
+  const faults = faultsFor(given.protocol ? 'echo' : (fixed.workload ?? 'lin-kv'), fixed.actors !== undefined);
+  if (nemesis !== undefined) fixed.nemesis = readNemesis(nemesis, faults);
   const crashAt = textOf('crash-at');
   if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
   const [crashRate, timedFaults, moves, bug] = ['crash-rate', 'fault-times', 'moves', 'bug'].map(textOf);
@@ -98,7 +100,8 @@ function refuseOthers(name: string, only: readonly string[], workload: string | 
 /** The options of the run with this seed: those that were given, and those that the seed draws. */
 export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): SimulationOptions {
   const { crashRate, clientsPerNode, ...others } = fixed;
-  const options = { ...drawOptions(seed, fixed.workload, fixed.actors !== undefined), ...others };
+  const drawn = fixed.protocol ? drawProtocolOptions(seed, fixed.protocol) : drawOptions(seed, fixed.workload, fixed.actors !== undefined);
+  const options = { ...drawn, ...others };
   if (clientsPerNode !== undefined)
     options.concurrency = Math.min(clientsPerNode * options.nodes, MAX_CLIENTS);
   if (crashRate !== undefined) {
@@ -144,7 +147,7 @@ export function checkNames(options: SimulationOptions): void {
 
 /** The part after `#` of the link that replays this run; null if the page cannot replay it. */
 export function linkOf(options: SimulationOptions): string | null {
-  if (options.actors !== undefined) return null;
+  if ((options.actors ?? options.protocol) !== undefined) return null;
   return givenOf(options)
     .map(([name, text]) => `${name}=${text}`)
     .join('&');

@@ -11,8 +11,13 @@ import type { RunResult } from './run.ts';
 export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
   const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
-  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? workload);
-  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${clients}, ${formatNumber(opsPerSecond)} ops/s, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
+  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? options.protocol?.file ?? workload);
+  const load = isScripted(options) ? 'its own requests' : `${clients}, ${formatNumber(opsPerSecond)} ops/s`;
+  return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${load}, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
+}
+
+function isScripted({ protocol }: SimulationOptions): boolean {
+  return protocol?.workload === null;
 }
 
 function hasKeys({ workload, actors }: SimulationOptions): boolean {
@@ -118,14 +123,13 @@ export function sourceOf(result: RunResult): RunSource {
   const { seed, seconds, concurrency, opsPerSecond, keys, minDelayMs, maxDelayMs } = options;
   return {
     ran: 'sim',
-    workload: options.actors ? 'actors' : options.workload,
+    workload: options.actors ? 'actors' : (options.protocol?.file ?? options.workload),
     mode: options.workload === 'lww-kv' ? options.mode : null,
     command: replayCommand(options),
     seed,
     nodes: simulatedNodes(options),
     facts: [
-      ['', counted(concurrency, 'client')],
-      ['', `${opsPerSecond} ops/s requested`],
+      ...(isScripted(options) ? [] : ([['', counted(concurrency, 'client')], ['', `${opsPerSecond} ops/s requested`]] as const)),
       ...(hasKeys(options) ? [['', counted(keys, 'key')] as const] : []),
       ['messages take', `${minDelayMs} to ${maxDelayMs} ms`],
     ],

@@ -13,7 +13,7 @@ import { type HistoryEvent, isServed } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
-import type { Figure, Workload } from '../workloads/workload.ts';
+import type { Figure, Verdict, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
 import { Clients, type EndedCall } from './clients.ts';
@@ -37,6 +37,9 @@ export type Phase<Result = void> = Generator<Period, Result, undefined>;
 
 /** The user's machines, and the workload that uses them. */
 export type OwnActors = Pick<NodeOptions, 'createCore'> & { readonly workload: Workload };
+
+/** Ends a run with this message as its failure. */
+export class RunFailure extends Error {}
 
 const NEVER = () => false;
 
@@ -99,7 +102,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       network: this.network,
       prng,
       tracer: this.#tracer,
-      ...(hasLog(workload) ? {} : { store: options }),
+      ...(hasLog(workload) && !options.protocol ? {} : { store: options }),
       createCore: actors?.createCore,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
@@ -111,6 +114,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       nodes: this.cluster.names,
       keys: options.keys,
       valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
+      backsOff: options.protocol !== undefined,
       onEnd: (ended) => this.onEnd(ended),
     });
     this.#moveRunner = new MoveRunner(this, options.seconds * 1000);
@@ -172,6 +176,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   protected abstract stats(): Stats & { readonly invariantChecks: number };
   /** The same statistics as texts. */
   protected abstract figures(): readonly Figure[];
+  /** Adds this kind of run's own findings to the verdict of the workload. */
+  protected amend(verdict: Verdict): Verdict {
+    return verdict;
+  }
   protected onFault(): void {}
   /** Called when an operation has ended. */
   protected onEnd(_ended: EndedCall): void {}
@@ -197,12 +205,14 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const history = this.clients.recorder.events;
     const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
-    const verdict = this.workload.check(history, {
+    const checked = this.workload.check(history, {
       isCancelled: () => false,
       circumstances,
       messages: this.network.sent.total,
-      isStrict: true,
+      settings: this.options.settings,
+      isStrict: this.options.protocol === undefined,
     });
+    const verdict = this.amend(checked);
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
     const failure = failed ?? (broken === undefined ? null : headlineText(broken));
@@ -281,7 +291,7 @@ function workloadOf({ workload, mode }: SimulationOptions): Workload {
 function failureOf(error: unknown, node: string | null): string {
   if (error instanceof InvariantViolation)
     return `an invariant does not hold: ${describeViolation(error, node)}`;
-  if (error instanceof Unavailable) return error.message;
+  if (error instanceof Unavailable || error instanceof RunFailure) return error.message;
   return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
 }
 

@@ -55,8 +55,8 @@ export type Watchers = {
 /** A run that was performed in this process. */
 export type Run = { readonly outcome: Outcome; readonly source: () => RunSource };
 
-/** The modules of `--actors` that this process has loaded, each with a function that creates its runs. */
-export const ACTOR_RUNS = new Map<string | undefined, typeof createRun>();
+/** The modules of `--actors` and `--protocol` that this process has loaded, each with a function that creates its runs. */
+export const MODULE_RUNS = new Map<string | undefined, typeof createRun>();
 
 /** A run of any workload that has not begun. @param observe called for each line of `--verbose` */
 export function createRun(
@@ -64,7 +64,7 @@ export function createRun(
   observe: (line: string) => void = () => {},
   records: TraceSink | null = null,
 ): SimulatedRun<object> {
-  const create = ACTOR_RUNS.get(options.actors);
+  const create = MODULE_RUNS.get(options.actors ?? options.protocol?.file);
   if (create !== undefined) return create(options, observe, records);
   if (hasLog(options.workload)) return new LogRun(options, observe, records);
   return new (options.workload === 'lww-kv' ? ConflictStoreRun : HandlerRun)(options, observe, records);

@@ -40,6 +40,8 @@ export type Workload = {
   setup?(nodes: readonly string[], settings?: Settings): Request;
   /** The kinds of operations and how often clients choose each, as weights. */
   readonly mix: Mix;
+  /** If present, clients make each of these calls once, in place of a steady load. */
+  readonly script?: readonly Call[];
   /** The clients of one run. */
   clients(options: ClientsOptions): Clients;
   /** Checks a whole history. */

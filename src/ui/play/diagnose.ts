@@ -1,3 +1,5 @@
+import { stateText } from '../../runtime/plain-data.ts';
+import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
@@ -12,7 +14,7 @@ import { historyText, timeText } from './labels.ts';
 import { type Note, Session } from './session.ts';
 
 /** The most steps of each kind in a diagnosis. */
-const MOST = { evidence: 6, elections: 3, votes: 4, faults: 4 } as const;
+const MOST = { evidence: 6, elections: 3, votes: 4, steps: 12, faults: 4 } as const;
 
 /**
  * Replays a failed run, and selects the few steps that led to its failure: what happened to the entry or the operations
@@ -21,9 +23,10 @@ const MOST = { evidence: 6, elections: 3, votes: 4, faults: 4 } as const;
  * @param failure that of the run. It names the nodes and the entry
  */
 export function diagnose(options: SimulationOptions, failure: string): Diagnosis {
-  const index = Number(/(?:entry #|\bindex = )(\d+)/.exec(failure)?.[1]) || null;
+  const index = options.protocol ? null : Number(/(?:entry #|\bindex = )(\d+)/.exec(failure)?.[1]) || null;
   const session = new Session(options);
   const entryNotes = index === null ? [] : followEntry(session, index);
+  const chartNotes = options.protocol ? followUserChart(session) : [];
   session.advance(Number.POSITIVE_INFINITY);
 
   const { verdict, faults } = session.run.run();
@@ -43,9 +46,10 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const elections = selectElections(notes, nodes, evidence[0]?.atMs);
   const votes = isFromHistory ? [] : selectVotes(notes, elections.at(-1)?.term);
   const last = notes.findLast(({ node }) => node !== undefined && nodes.includes(node));
-  const transitions = notes.filter(
-    (note) => note === last || elections.includes(note) || votes.includes(note),
-  );
+  const transitions = [
+    ...notes.filter((note) => note === last || elections.includes(note) || votes.includes(note)),
+    ...(isFromHistory ? [] : chartNotes.slice(-MOST.steps)),
+  ];
   const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
   const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;
   const steps = [
@@ -123,6 +127,22 @@ function followEntry({ run }: Session, index: number): Note[] {
     onWatch?.(host, step);
     const text = step.actor === 'raft' && step.before !== null ? describe(step) : null;
     if (text !== null) notes.push({ atMs: run.schedule.nowMs, kind: 'step', text: `${host.name} ${text}` });
+  };
+  return notes;
+}
+
+/** Notes each step in which a node of a user's protocol changes or sends something. The list grows with the run. */
+function followUserChart({ run }: Session): Note[] {
+  const notes: Note[] = [];
+  // The session would read the messages as Raft's.
+  run.network.onTransit = null;
+  run.onWatch = ({ name }, { machine, event, before, snapshot, effects }) => {
+    if (machine === undefined || before === null || (before === snapshot && effects.length === 0)) return;
+    const { type, src } = event as AnyEventObject;
+    const [from, to] = [before, snapshot].map((one) => stateText((one as AnyMachineSnapshot).value));
+    const cause = src === undefined ? 'times out' : `gets "${type}" from ${src}`;
+    const text = `${name} ${cause}${from === to ? '' : `, and enters ${to}`}.`;
+    notes.push({ atMs: run.schedule.nowMs, kind: 'step', text });
   };
   return notes;
 }

@@ -16,9 +16,9 @@ export function headlineOf(world: World): string {
   return `${facts.filter((fact) => fact !== null).join('; ')}.`;
 }
 
-/** The roles of other programs are not known. */
+/** The roles of other programs and of users' protocols are not known. */
 function opaqueNodesOf({ nodes }: World): string | null {
-  const { length } = [...nodes.values()].filter(({ isOpaque, actors }) => isOpaque && actors.size === 0);
+  const { length } = [...nodes.values()].filter(({ isOpaque, actors }) => (isOpaque && actors.size === 0) || actors.has('node'));
   return length === 0 ? null : counted(length, 'node runs', 'nodes run');
 }
 

@@ -96,15 +96,15 @@ export function isCut({ cut }: World, from: string, to: string): boolean {
   return cut.some(([a, b]) => a === from && b === to);
 }
 
-/** Whether a chart is one of the user's machines, as `src/actors/owner/owner.ts` names them. */
-export function isDurable(chart: string): boolean {
-  return chart.endsWith(' actor');
+/** Whether a chart is one of the user's machines: a durable actor or the node of a protocol. */
+export function isUserChart(chart: string): boolean {
+  return / (actor|node)$/.test(chart);
 }
 
-/** The name of the durable actor that has taken the latest step at this node. */
-export function latestDurableOf(node: NodeView | undefined): string | undefined {
-  const durable = [...(node?.actors ?? [])].filter(([, { chart }]) => isDurable(chart));
-  return greatest(durable, ([, { t }]) => t)?.[0];
+/** The name of the user's actor that has taken the latest step at this node. */
+export function latestUserActorOf(node: NodeView | undefined): string | undefined {
+  const actors = [...(node?.actors ?? [])].filter(([, { chart }]) => isUserChart(chart));
+  return greatest(actors, ([, { t }]) => t)?.[0];
 }
 
 /** The actor that exchanges messages with the other nodes. */

@@ -2,7 +2,7 @@ import { bisector } from 'd3-array';
 import { SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
 import type { World } from '../../../trace/world.ts';
 import { messageText } from '../../../util/html/messages.ts';
-import { isDurable, type Role, roleOf, termOf } from './node-status.ts';
+import { isUserChart, type Role, roleOf, termOf } from './node-status.ts';
 
 /** A message, as the pictures of a run need it. */
 export type Arrow = {
@@ -46,7 +46,7 @@ export class Picture {
   /** In the order of their times. */
   news: News[] = [];
   /** The time of the first step of a durable actor; null if the run has none. */
-  firstDurableMs: number | null = null;
+  firstUserChartMs: number | null = null;
   /** The links on which entries wait for their response, as `follower leader`. */
   readonly #unanswered = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
@@ -63,7 +63,7 @@ export class Picture {
     const { t } = record;
     switch (record.kind) {
       case 'step':
-        if (isDurable(record.chart)) this.firstDurableMs ??= t;
+        if (isUserChart(record.chart)) this.firstUserChartMs ??= t;
         return this.#see(record.node, t, world);
       case 'send':
         if (world.nodes.get(record.from)?.isOpaque) this.#see(record.from, t, world);
@@ -97,7 +97,7 @@ export class Picture {
   /** Begins after missing records, with the roles of the nodes in `world`. */
   begin(world: World): void {
     const { t } = world;
-    if (Object.keys(world.charts).some(isDurable)) this.firstDurableMs ??= t;
+    if (Object.keys(world.charts).some(isUserChart)) this.firstUserChartMs ??= t;
     for (const node of world.nodes.keys()) this.#see(node, t, world);
   }
 

@@ -180,7 +180,7 @@ export class Player {
  * started. With durable actors, the time of their first step.
  */
 function openingMs(picture: Picture): number {
-  if (picture.firstDurableMs !== null) return picture.firstDurableMs;
+  if (picture.firstUserChartMs !== null) return picture.firstUserChartMs;
   const startedMs = Math.max(0, ...[...picture.phases.values()].map(([first]) => first?.t ?? 0));
   const readyMs = picture.news.find(({ isElection }) => isElection)?.t ?? startedMs;
   const isNode = (name: string) => picture.nodes.includes(name);

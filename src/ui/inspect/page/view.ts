@@ -1,5 +1,5 @@
 import type { World } from '../../../trace/world.ts';
-import { latestDurableOf, leaderIn, mainActorOf } from './node-status.ts';
+import { latestUserActorOf, leaderIn, mainActorOf } from './node-status.ts';
 import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
 
@@ -42,7 +42,7 @@ export type Props = {
 
 /** Whether the run has charts of the user. Then the chart is on the first screen. */
 export function hasUserCharts({ picture }: Recording): boolean {
-  return picture.firstDurableMs !== null;
+  return picture.firstUserChartMs !== null;
 }
 
 /** Whether the diagram, the charts and the events are shown. */
@@ -55,6 +55,6 @@ export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view
   const [culprit] = recording.world.verdict?.diagnosis?.nodes ?? [];
   const node = view.node ?? culprit ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
   const own = world.nodes.get(node);
-  const name = view.actor ?? latestDurableOf(own) ?? mainActorOf(own)?.[0] ?? '';
+  const name = view.actor ?? latestUserActorOf(own) ?? mainActorOf(own)?.[0] ?? '';
   return { world, node, name, actor: own?.actors.get(name) };
 }

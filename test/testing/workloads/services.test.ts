@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { createServices, type Service } from '../../../src/testing/processes/services.ts';
+import { createServices, type Service } from '../../../src/testing/workloads/services.ts';
 import { SERVICE_NAMES } from '../../../src/trace/format.ts';
 import { Prng } from '../../../src/util/prng.ts';
 

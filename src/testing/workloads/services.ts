@@ -2,7 +2,7 @@ import { ERROR } from '../../../machines/operations.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Json } from '../histories/index.ts';
 import { canonicalJson, show } from '../histories/json.ts';
-import type { Body } from './envelope.ts';
+import type { Request as Body } from './workload.ts';
 
 /** Maelstrom's services: stores and a clock that nodes may send requests to. Each is as weak as its name allows. */
 

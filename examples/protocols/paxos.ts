@@ -1,0 +1,161 @@
+import { type ProtocolInput, protocol } from 'actorum/testing';
+import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
+
+/**
+ * A linearizable register for each key (Rystsov, "CASPaxos: Replicated State Machines without logs", 2018). The states
+ * are the proposer, and the handlers at the root are the acceptor. With BUG=1, a crash erases what a node has accepted.
+ */
+const FORGETS = Boolean(process.env.BUG);
+
+type Proposal = { ballot: number; value: number | null };
+/** What an acceptor knows of one key. */
+type Slot = { promised: number; accepted: Proposal };
+type Request = { src: string; msg_id: number; key: number } & (
+  | { type: 'read' }
+  | { type: 'write'; value: number }
+  | { type: 'cas'; from: number; to: number }
+);
+type Message = { src: string; key: number; ballot: number } & (
+  | { type: 'prepare' }
+  | { type: 'promise'; accepted: Proposal }
+  | { type: 'accept'; value: number | null }
+  | { type: 'accepted' }
+);
+type Context = {
+  id: string;
+  nodes: readonly string[];
+  slots: Record<number, Slot>;
+  /** The latest ballot of this proposer. No two nodes use the same one. */
+  ballot: number;
+  request: Request | null;
+  votes: string[];
+  /** The proposal with the highest ballot among the promises. */
+  latest: Proposal;
+};
+
+const NOTHING: Proposal = { ballot: 0, value: null };
+/** Maelstrom's error codes. After `timeout`, the request may still take effect. */
+const ERROR = { timeout: 0, unavailable: 11, missingKey: 20, wrongValue: 22 };
+
+function slotOf({ slots }: Context, key: number): Slot {
+  return slots[key] ?? { promised: 0, accepted: NOTHING };
+}
+
+function send(dest: string, body: object) {
+  return { type: 'send', dest, body };
+}
+
+function reply({ src, msg_id }: Request, body: object) {
+  return send(src, { ...body, in_reply_to: msg_id });
+}
+
+/** The register's next value, and the answer to the client. */
+function apply(request: Request, value: number | null) {
+  if (request.type === 'write') return { value: request.value, answer: { type: 'write_ok' } };
+  if (value === null) return { value, answer: { type: 'error', code: ERROR.missingKey } };
+  if (request.type === 'read') return { value, answer: { type: 'read_ok', value } };
+  if (request.from !== value) return { value, answer: { type: 'error', code: ERROR.wrongValue } };
+  return { value: request.to, answer: { type: 'cas_ok' } };
+}
+
+const node = setup({
+  types: { context: {} as Context, input: {} as ProtocolInput<Context>, events: {} as Request | Message },
+  guards: {
+    isNotOutbid: ({ context, event }) => 'ballot' in event && event.ballot >= slotOf(context, event.key).promised,
+    isNewVote: ({ context, event }) =>
+      'ballot' in event && event.ballot === context.ballot && !context.votes.includes(event.src),
+    hasMajority: ({ context }) => context.votes.length > context.nodes.length / 2,
+  },
+  actions: {
+    promise: enqueueActions(({ context, event, enqueue }) => {
+      assertEvent(event, 'prepare');
+      const { src, key, ballot } = event;
+      const { accepted } = slotOf(context, key);
+      enqueue.assign({ slots: { ...context.slots, [key]: { promised: ballot, accepted } } });
+      enqueue.emit(send(src, { type: 'promise', key, ballot, accepted }));
+    }),
+    accept: enqueueActions(({ context, event, enqueue }) => {
+      assertEvent(event, 'accept');
+      const { src, key, ballot, value } = event;
+      enqueue.assign({ slots: { ...context.slots, [key]: { promised: ballot, accepted: { ballot, value } } } });
+      enqueue.emit(send(src, { type: 'accepted', key, ballot }));
+    }),
+    sendPrepare: enqueueActions(({ context, event, enqueue }) => {
+      assertEvent(event, ['read', 'write', 'cas']);
+      const { id, nodes } = context;
+      const highest = Math.max(context.ballot, slotOf(context, event.key).promised);
+      const ballot = (Math.floor(highest / nodes.length) + 1) * nodes.length + nodes.indexOf(id);
+      enqueue.assign({ request: event, ballot });
+      for (const dest of nodes) enqueue.emit(send(dest, { type: 'prepare', key: event.key, ballot }));
+    }),
+    adoptLatest: assign(({ context, event }) => {
+      assertEvent(event, 'promise');
+      return event.accepted.ballot > context.latest.ballot ? { latest: event.accepted } : {};
+    }),
+    sendAccept: enqueueActions(({ context: { nodes, request, ballot, latest }, enqueue }) => {
+      if (request === null) return;
+      const { value } = apply(request, latest.value);
+      for (const dest of nodes) enqueue.emit(send(dest, { type: 'accept', key: request.key, ballot, value }));
+    }),
+    answer: enqueueActions(({ context: { request, latest }, enqueue }) => {
+      if (request !== null) enqueue.emit(reply(request, apply(request, latest.value).answer));
+    }),
+    fail: enqueueActions(({ context: { request }, enqueue }, code: number) => {
+      if (request !== null) enqueue.emit(reply(request, { type: 'error', code }));
+    }),
+    refuse: emit(({ event }) => {
+      assertEvent(event, ['read', 'write', 'cas']);
+      return reply(event, { type: 'error', code: ERROR.unavailable });
+    }),
+    countVote: assign({ votes: ({ context, event }) => [...context.votes, event.src].sort() }),
+    clearVotes: assign({ votes: [] }),
+    clearRequest: assign({ request: null, latest: NOTHING }),
+  },
+}).createMachine({
+  id: 'paxos',
+  context: ({ input: { id, nodes, stored } }) => ({
+    id,
+    nodes,
+    slots: {},
+    ballot: 0,
+    request: null,
+    votes: [],
+    latest: NOTHING,
+    ...stored,
+  }),
+  on: {
+    prepare: { guard: 'isNotOutbid', actions: 'promise' },
+    accept: { guard: 'isNotOutbid', actions: 'accept' },
+    read: { actions: 'refuse' },
+    write: { actions: 'refuse' },
+    cas: { actions: 'refuse' },
+  },
+  initial: 'idle',
+  states: {
+    idle: { entry: 'clearRequest', on: { read: 'preparing', write: 'preparing', cas: 'preparing' } },
+    preparing: {
+      entry: 'sendPrepare',
+      exit: 'clearVotes',
+      on: { promise: { guard: 'isNewVote', actions: ['countVote', 'adoptLatest'] } },
+      always: { guard: 'hasMajority', target: 'accepting' },
+      after: { 300: { target: 'idle', actions: { type: 'fail', params: ERROR.unavailable } } },
+    },
+    accepting: {
+      entry: 'sendAccept',
+      exit: 'clearVotes',
+      on: { accepted: { guard: 'isNewVote', actions: 'countVote' } },
+      always: { guard: 'hasMajority', target: 'idle', actions: 'answer' },
+      after: { 300: { target: 'idle', actions: { type: 'fail', params: ERROR.timeout } } },
+    },
+  },
+});
+
+export default protocol({
+  node,
+  workload: 'lin-kv',
+  durable: FORGETS ? ['ballot'] : ['ballot', 'slots'],
+  requests: [
+    ['n1', { type: 'write', key: 0, value: 1 }],
+    ['n2', { type: 'read', key: 0 }],
+  ],
+});

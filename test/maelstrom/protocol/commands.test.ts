@@ -1,0 +1,114 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { chartsCommand } from '../../../src/cli/charts.ts';
+import { checkCommand } from '../../../src/cli/check.ts';
+import { simCommand } from '../../../src/cli/sim.ts';
+import { testCommand } from '../../../src/cli/test.ts';
+import { WORKLOADS } from '../../../src/testing/workloads/index.ts';
+import { runCommand } from '../../support/command.ts';
+import { soakOnly } from '../../support/more.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'actorum-protocol-'));
+mkdirSync(join(folder, 'node_modules'));
+symlinkSync(resolve('.'), join(folder, 'node_modules/actorum'));
+symlinkSync(resolve('node_modules/xstate'), join(folder, 'node_modules/xstate'));
+writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Writes a module with fixed environment variables, because a process loads each file only once. */
+function save(name: string, source: string, variables: object = {}): string {
+  writeFileSync(join(folder, name), source.replaceAll('process.env', `(${JSON.stringify(variables)})`));
+  return name;
+}
+
+const check = (line: string) => runCommand(checkCommand, line.split(' '), folder);
+const sim = (line: string) => runCommand(simCommand, `--jobs 1 --protocol ${line}`.split(' '), folder);
+const test = (line: string) => runCommand(testCommand, `--protocol ${line}`.split(' '), folder);
+const ending = (status: number, text: string) => ({ status, stdout: expect.stringContaining(text) });
+
+describe.each([
+  ['broadcast', 'never gets gossip', 'did not reach every node'],
+  ['two-phase-commit', 'votes=["n2","n2"]', '"no node commits while another aborts" does not hold'],
+  ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE'],
+])('the example %s', (name, step, failure) => {
+  const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
+  const correct = save(`${name}.ts`, source);
+  const buggy = save(`${name}-bug.ts`, source, { BUG: '1' });
+
+  it('has a bug that check finds', async () => {
+    expect(await check(`${buggy} --crashes 1`)).toMatchObject(ending(1, step));
+  });
+
+  it('has a bug that sim finds and replays, and passes the same run without it', async () => {
+    const found = await sim(`${buggy} --seed 1 --test-count 100`);
+    expect(found).toMatchObject(ending(1, failure));
+    expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
+    const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
+    expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
+    expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
+  });
+
+  it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
+    expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, 'all properties hold'));
+  });
+});
+
+describe.each(WORKLOADS.filter((one) => one.isMaelstroms && one.name !== 'txn-read-committed'))('$name', ({ name }) => {
+  const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
+  const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
+  const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
+  const options = '--seed 1 --rate 40 --topology line --nemesis none';
+  const commands = {
+    sim: (file: string) => sim(`${file} ${options} --time-limit 1`),
+    test: (file: string) => test(`${file} ${options} --time-limit 2 --nodes n1,n2 --settle-time 0.2`),
+  };
+
+  it.each(['sim' as const, ...soakOnly('test' as const)])('judges a chart that uses a service in %s', async (command) => {
+    expect(await commands[command](correct)).toMatchObject({ status: 0 });
+    expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
+  });
+});
+
+describe('the tutorial', () => {
+  const page = readFileSync('docs/first-protocol.md', 'utf8');
+  const blocks = [...page.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, text = '']) => text);
+  const [source = ''] = blocks;
+  const [success = '', counterexample = ''] = blocks.filter((text) => text.startsWith('election.mjs:'));
+  const repaired = source.replace('  durable: [],\n', String(blocks.find((text) => text.startsWith('  durable'))));
+  const election = save('election.mjs', source);
+  const fixed = save('fixed.mjs', repaired);
+
+  it('prints what the page shows, and passes after the fix', async () => {
+    expect(await check(election)).toMatchObject(ending(0, success));
+    expect(await check(`${election} --crashes 1`)).toMatchObject(ending(1, counterexample));
+    expect(await sim(`${election} --seed 1 --test-count 100`)).toMatchObject(ending(1, 'at most one leader'));
+    expect(await check(`${fixed} --crashes 1`)).toMatchObject({ status: 0 });
+    expect(await runCommand(chartsCommand, [fixed], folder)).toMatchObject(ending(0, 'candidate'));
+  });
+
+  it('keeps its vote in the data directory of a real node', () => {
+    const askAs = (src: string) => {
+      const messages = [
+        { src: 'c1', dest: 'n3', body: { type: 'init', msg_id: 1, node_id: 'n3', node_ids: ['n1', 'n2', 'n3'] } },
+        { src, dest: 'n3', body: { type: 'ask' } },
+      ];
+      const input = messages.map((message) => `${JSON.stringify(message)}\n`).join('');
+      const args = [resolve('dist/actorum.js'), 'node', '--protocol', fixed, '--data-dir', 'n3'];
+      const { stdout } = spawnSync(process.execPath, args, { cwd: folder, input, encoding: 'utf8' });
+      return stdout.match(/init_ok|vote/g);
+    };
+    expect(askAs('n1')).toEqual(['init_ok', 'vote']);
+    expect(askAs('n2')).toEqual(['init_ok']);
+  });
+
+  it('has its properties checked, and its chart traced, in real processes', async () => {
+    // Each candidate wins with its own vote, before it has asked anybody.
+    const file = save('hasty.mjs', source.replace('> context.nodes.length / 2', '> 0').replace("entry: 'askForVotes',", ''));
+    const result = await test(`${file} --nodes n1,n2 --time-limit 1 --trace run.jsonl`);
+    expect(result).toMatchObject(ending(1, 'The states are: n1 leader, n2 leader'));
+    expect(readFileSync(join(folder, 'run.jsonl'), 'utf8')).toMatch(/"kind":"chart".*"election node"/);
+  });
+});
