@@ -1,4 +1,4 @@
-import { eventually, type ProtocolInput, protocol } from 'actorum/testing';
+import { eventually, type ProtocolInput, protocol, type SendEvent } from 'actorum/testing';
 import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
 
 /**
@@ -15,7 +15,7 @@ type Event = { src: string; msg_id?: number } & (
   | { type: 'ack'; message: number }
 );
 
-function reply({ src, msg_id }: Event, body: object) {
+function reply({ src, msg_id }: Event, body: SendEvent['body']): SendEvent {
   return { type: 'send', dest: src, body: { ...body, in_reply_to: msg_id } };
 }
 
@@ -25,7 +25,12 @@ function messageIn(event: Event): number {
 }
 
 const node = setup({
-  types: { context: {} as Context, input: {} as ProtocolInput<Context>, events: {} as Event },
+  types: {
+    context: {} as Context,
+    input: {} as ProtocolInput<Context>,
+    emitted: {} as SendEvent,
+    events: {} as Event,
+  },
   guards: {
     isWaiting: ({ context }) => context.unacknowledged.length > 0,
     allAcknowledged: ({ context }) => context.unacknowledged.length === 0,
@@ -34,7 +39,8 @@ const node = setup({
     keep: assign({ messages: ({ context, event }) => [...new Set([...context.messages, messageIn(event)])] }),
     spread: enqueueActions(({ context, event, enqueue }) => {
       const message = messageIn(event);
-      for (const dest of context.peers) enqueue.emit({ type: 'send', dest, body: { type: 'gossip', message } });
+      for (const dest of context.peers)
+        enqueue.emit({ type: 'send', dest, body: { type: 'gossip', message } });
       const sent = context.peers.map((dest) => ({ dest, message }));
       if (RETRIES) enqueue.assign({ unacknowledged: [...context.unacknowledged, ...sent] });
     }),
@@ -44,7 +50,9 @@ const node = setup({
     }),
     noteAck: assign({
       unacknowledged: ({ context, event }) =>
-        context.unacknowledged.filter(({ dest, message }) => dest !== event.src || message !== messageIn(event)),
+        context.unacknowledged.filter(
+          ({ dest, message }) => dest !== event.src || message !== messageIn(event),
+        ),
     }),
     acknowledge: emit(({ event }) => reply(event, { type: 'ack', message: messageIn(event) })),
     confirm: emit(({ event }) => reply(event, { type: 'broadcast_ok' })),

@@ -1,4 +1,4 @@
-import { type ProtocolInput, protocol } from 'actorum/testing';
+import { type ProtocolInput, protocol, type SendEvent } from 'actorum/testing';
 import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
 
 /**
@@ -41,11 +41,11 @@ function slotOf({ slots }: Context, key: number): Slot {
   return slots[key] ?? { promised: 0, accepted: NOTHING };
 }
 
-function send(dest: string, body: object) {
+function send(dest: string, body: SendEvent['body']): SendEvent {
   return { type: 'send', dest, body };
 }
 
-function reply({ src, msg_id }: Request, body: object) {
+function reply({ src, msg_id }: Request, body: SendEvent['body']): SendEvent {
   return send(src, { ...body, in_reply_to: msg_id });
 }
 
@@ -59,9 +59,15 @@ function apply(request: Request, value: number | null) {
 }
 
 const node = setup({
-  types: { context: {} as Context, input: {} as ProtocolInput<Context>, events: {} as Request | Message },
+  types: {
+    context: {} as Context,
+    input: {} as ProtocolInput<Context>,
+    emitted: {} as SendEvent,
+    events: {} as Request | Message,
+  },
   guards: {
-    isNotOutbid: ({ context, event }) => 'ballot' in event && event.ballot >= slotOf(context, event.key).promised,
+    isNotOutbid: ({ context, event }) =>
+      'ballot' in event && event.ballot >= slotOf(context, event.key).promised,
     isNewVote: ({ context, event }) =>
       'ballot' in event && event.ballot === context.ballot && !context.votes.includes(event.src),
     hasMajority: ({ context }) => context.votes.length > context.nodes.length / 2,
@@ -77,7 +83,9 @@ const node = setup({
     accept: enqueueActions(({ context, event, enqueue }) => {
       assertEvent(event, 'accept');
       const { src, key, ballot, value } = event;
-      enqueue.assign({ slots: { ...context.slots, [key]: { promised: ballot, accepted: { ballot, value } } } });
+      enqueue.assign({
+        slots: { ...context.slots, [key]: { promised: ballot, accepted: { ballot, value } } },
+      });
       enqueue.emit(send(src, { type: 'accepted', key, ballot }));
     }),
     sendPrepare: enqueueActions(({ context, event, enqueue }) => {

@@ -1,4 +1,4 @@
-import { always, eventually, type ProtocolInput, protocol, sometimes } from 'actorum/testing';
+import { always, eventually, type ProtocolInput, protocol, type SendEvent, sometimes } from 'actorum/testing';
 import { assign, emit, enqueueActions, setup } from 'xstate';
 
 /**
@@ -15,6 +15,7 @@ const node = setup({
   types: {
     context: {} as Context,
     input: {} as ProtocolInput<Context>,
+    emitted: {} as SendEvent,
     events: {} as { type: Type; src: string; msg_id?: number },
   },
   guards: {
@@ -61,7 +62,10 @@ const node = setup({
       after: { 5000: 'aborted' },
     },
     collecting: {
-      entry: [{ type: 'store', params: 'collecting' }, { type: 'tellPeers', params: 'prepare' }],
+      entry: [
+        { type: 'store', params: 'collecting' },
+        { type: 'tellPeers', params: 'prepare' },
+      ],
       on: { yes: { guard: 'isNewVote', actions: 'countVote' } },
       always: { guard: 'allVotedYes', target: 'committed', actions: { type: 'tellPeers', params: 'commit' } },
       after: { 1000: { target: 'aborted', actions: { type: 'tellPeers', params: 'abort' } } },
@@ -70,7 +74,9 @@ const node = setup({
       description: 'After its vote, a node must wait for the decision. Any peer may know it.',
       entry: { type: 'store', params: 'prepared' },
       on: { commit: 'committed', abort: 'aborted' },
-      after: { 2000: { target: 'prepared', reenter: true, actions: { type: 'tellPeers', params: 'inquire' } } },
+      after: {
+        2000: { target: 'prepared', reenter: true, actions: { type: 'tellPeers', params: 'inquire' } },
+      },
     },
     committed: {
       entry: { type: 'store', params: 'committed' },

@@ -1,14 +1,14 @@
-import { isProtocol } from '../maelstrom/protocol/load.ts';
-import type { UserProtocol } from '../testing/model-check/protocol.ts';
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve, sep } from 'node:path';
 import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
 import { isPath } from '../host/load-module.ts';
+import { isProtocol } from '../maelstrom/protocol/load.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
 import { inParts, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
+import type { UserProtocol } from '../testing/model-check/protocol.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/protocols/index.ts';
 import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
 import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
@@ -47,7 +47,13 @@ The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write
   .option('--test <file>', 'write the counterexample as a Vitest test')
   .option('--json', 'print the result as JSON only');
 for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
-CHECK.addHelpText('after', helpList('A file with your own protocol:', [...OWN_LIMITS].map(([limit, { help }]) => [`--${limit} <n>`, help])));
+CHECK.addHelpText(
+  'after',
+  helpList(
+    'A file with your own protocol:',
+    [...OWN_LIMITS].map(([limit, { help }]) => [`--${limit} <n>`, help]),
+  ),
+);
 for (const { name, purpose, limits } of PROTOCOLS) {
   const entries = Object.entries(limits).map(
     ([limit, { help, usual }]) => [`--${limit} <n>`, `${help} (default: ${usual})`] as const,
@@ -221,7 +227,11 @@ function listSearches(
   }));
 }
 
-function createProtocolSearch(path: string, protocol: UserProtocol, given: ReadonlyMap<string, string>): Search {
+function createProtocolSearch(
+  path: string,
+  protocol: UserProtocol,
+  given: ReadonlyMap<string, string>,
+): Search {
   const bounds: { [limit: string]: number } = {};
   for (const [limit, text] of given) {
     const range = OWN_LIMITS.get(limit);
@@ -250,10 +260,7 @@ async function subjectsIn(path: string, bounds: ReadonlyMap<string, string>): Pr
     return [{ name: path, searches: [createProtocolSearch(path, loaded.default, bounds)] }];
   const [limit] = bounds.keys();
   if (limit !== undefined) {
-    throw new UsageError(
-      `--${limit} applies only to protocols`,
-      `leave it out; ${path} sets its own limits`,
-    );
+    throw new UsageError(`--${limit} applies only to protocols`, `leave it out; ${path} sets its own limits`);
   }
   const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
   if (exported.length === 0) {

@@ -1,11 +1,11 @@
-import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
-import { TOPOLOGIES } from '../testing/workloads/topologies.ts';
 import { type Command, Option, type OptionValues } from 'commander';
 import { faultHelp } from '../testing/faults/grammar.ts';
 import { FAULTS } from '../testing/faults/index.ts';
+import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
 import { NUMBERS } from '../testing/simulator/options.ts';
 import { BUG_NAMES } from '../testing/simulator/planted-bugs.ts';
 import { RUN_OPTIONS, readFixed } from '../testing/simulator/read-options.ts';
+import { TOPOLOGIES } from '../testing/workloads/topologies.ts';
 import { inWords, UsageError } from '../util/usage.ts';
 import { choice, choices, command, helpList, integer, jobs, parse, RARE, seed } from './command.ts';
 import { inspectOption, inspectUrlOption, readObservers, traceOption } from './observers.ts';
@@ -66,7 +66,12 @@ const SIM = command(
     ).conflicts(['workload', 'valueBytes']),
   )
   .addOption(
-    new Option('--protocol <file>', 'run your own chart on every node (docs/write-a-protocol.md)').conflicts(['actors', 'workload', 'valueBytes', 'bug']),
+    new Option('--protocol <file>', 'run your own chart on every node (docs/write-a-protocol.md)').conflicts([
+      'actors',
+      'workload',
+      'valueBytes',
+      'bug',
+    ]),
   )
   .option('--seed <n>', 'seed of the run (default: random, printed)', seed)
   .option(
@@ -86,7 +91,11 @@ const SIM = command(
   .option('--help-all', 'also explain each fault, and the less common options')
   .optionsGroup(RARE)
   .option('--topology <name>', 'with --protocol: as in "actorum test"', choice(TOPOLOGIES))
-  .option('--consistency-models <list>', 'with --protocol: as in "actorum test"', choices('--consistency-models', CONSISTENCY_MODELS))
+  .option(
+    '--consistency-models <list>',
+    'with --protocol: as in "actorum test"',
+    choices('--consistency-models', CONSISTENCY_MODELS),
+  )
   .option('--tail', 'print the end of the event log even after a success')
   .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
   .addHelpText('after', helpList('Faults:', FAULTS.map(faultHelp)))

@@ -1,19 +1,19 @@
-import { loadProtocol } from '../maelstrom/protocol/load.ts';
-import { checkReceivers, countNodes, type ProtocolDefinition } from '../testing/scenario/protocol.ts';
-import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
+import { loadProtocol } from '../maelstrom/protocol/load.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { guessNote, loadScenario } from '../testing/scenario/load.ts';
+import { checkReceivers, countNodes, type ProtocolDefinition } from '../testing/scenario/protocol.ts';
 import type { Scenario } from '../testing/scenario/scenario.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
+import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { checkNames, linkOf, optionsFor } from '../testing/simulator/read-options.ts';
 import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
 import {

@@ -30,7 +30,8 @@ export class NodeTracer {
     if (!this.#messages) return;
     switch (event.type) {
       case 'peers.received':
-        for (const { from, ...body } of event.messages) this.#tracer.heard(from, this.#name, body.type === 'raw' ? body.body : body);
+        for (const { from, ...body } of event.messages)
+          this.#tracer.heard(from, this.#name, body.type === 'raw' ? body.body : body);
         return;
       case 'requests.received':
         for (const { client, msgId, op } of event.requests) {

@@ -1,6 +1,11 @@
 import { Subject } from 'rxjs';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
-import type { ClientAnswer, ClientRequest, NodeMessage, RawMessage } from '../../machines/maelstrom/events.ts';
+import type {
+  ClientAnswer,
+  ClientRequest,
+  NodeMessage,
+  RawMessage,
+} from '../../machines/maelstrom/events.ts';
 import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';

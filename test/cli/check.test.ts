@@ -153,10 +153,7 @@ describe('actorum check', () => {
     [['gossip', '--nodes', '0'], /--nodes is "0"/],
     [['gossip', '--seconds', 'ten'], /--seconds is "ten"/],
     [['nothing.ts'], /no file "nothing.ts"/],
-    [
-      [join(ROOT, 'examples/order/order.ts'), '--nodes', '3'],
-      /--nodes applies only to protocols/,
-    ],
+    [[join(ROOT, 'examples/order/order.ts'), '--nodes', '3'], /--nodes applies only to protocols/],
     [[join(ROOT, 'machines/json.ts')], /exports no machine/],
   ])('%j: says what is wrong', async (args, message) => {
     const error = await run(...args).catch((reason: unknown) => reason);

@@ -5,7 +5,14 @@ import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, StoreChange } from '../../runtime/ports.ts';
-import { type Cause, isClient, type NodeDefinition, type NodeState, type SendEvent, stepNode } from './step.ts';
+import {
+  type Cause,
+  isClient,
+  type NodeDefinition,
+  type NodeState,
+  type SendEvent,
+  stepNode,
+} from './step.ts';
 
 type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
@@ -74,7 +81,11 @@ export class ProtocolReplica implements Replica, NodeCore {
       if (!isClient(src)) this.#clients.add(src);
       // A chart that talks to all nodes need not know about Maelstrom's suggested topology.
       if (body.type === 'topology' && !this.#definition.node.events.includes('topology'))
-        this.#send({ type: 'send', dest: src, body: { type: 'topology_ok', in_reply_to: body.msg_id ?? null } });
+        this.#send({
+          type: 'send',
+          dest: src,
+          body: { type: 'topology_ok', in_reply_to: body.msg_id ?? null },
+        });
       else this.#step({ type: 'message', src, body });
     }
   }

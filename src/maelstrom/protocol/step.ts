@@ -146,6 +146,7 @@ function transitionTwice(
     const scope = {
       self: SELF,
       system: SELF.system,
+      // biome-ignore lint/suspicious/noConsole: this is where the `log` actions of a user's chart write.
       logger: console.error,
       defer() {},
       actionExecutor: (action: ExecutableActionObject) => actions.push(action),
@@ -236,5 +237,7 @@ function pickDurable(
 function copyJson<T>(value: T, what: string): T {
   const copy = copyOf(value);
   if (isDeepEqual(value, copy)) return copy;
-  throw new ChartError(`puts a value that is not JSON into ${what}; use arrays, plain objects and finite numbers`);
+  throw new ChartError(
+    `puts a value that is not JSON into ${what}; use arrays, plain objects and finite numbers`,
+  );
 }

@@ -1,6 +1,13 @@
 /** The exhaustive check of scenarios and protocols. docs/testing.md explains the method. */
 
+export type { NodeDefinition, ProtocolInput, SendEvent } from '../../maelstrom/protocol/step.ts';
 export { always, type Claim, eventually, sometimes, type UnderWay } from '../scenario/properties.ts';
+export type {
+  ProtocolDefinition,
+  ProtocolOptions,
+  RequestBody,
+  Snapshots as NodeSnapshots,
+} from '../scenario/protocol.ts';
 export type { ReplayOptions } from '../scenario/replay-history.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
 export type {
@@ -17,12 +24,10 @@ export type { Observed as ObservedActor, World as ScenarioWorld } from '../scena
 export { type CheckResult, check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
+export { type ProtocolBounds, protocol, type UserProtocol } from './protocol.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 export type { ScenarioModel } from './scenario.ts';
 export { scenario } from './scenario.ts';
-export { protocol, type ProtocolBounds, type UserProtocol } from './protocol.ts';
-export type { ProtocolDefinition, ProtocolOptions, RequestBody, Snapshots as NodeSnapshots } from '../scenario/protocol.ts';
-export type { NodeDefinition, ProtocolInput, SendEvent } from '../../maelstrom/protocol/step.ts';

@@ -18,7 +18,13 @@ type State = {
   readonly messages: readonly number[];
 };
 type Edge = { readonly event: number; readonly to: number; readonly isFair: boolean };
-type Node = { readonly state: State; edges: readonly Edge[]; readonly before: number; readonly by: number; readonly isLoss: boolean };
+type Node = {
+  readonly state: State;
+  edges: readonly Edge[];
+  readonly before: number;
+  readonly by: number;
+  readonly isLoss: boolean;
+};
 
 export type LivenessResult<L, S, E> = {
   readonly states: number;

@@ -35,7 +35,9 @@ export function recordReplies(before: Calls, replies: Step['sent']): Calls {
 }
 
 /** The property of `lin-kv`. */
-export function linearizability(requests: ProtocolDefinition['requests']): Property<unknown, { readonly calls: Calls }> {
+export function linearizability(
+  requests: ProtocolDefinition['requests'],
+): Property<unknown, { readonly calls: Calls }> {
   const verdicts = new WeakMap<Calls, boolean>();
   return {
     kind: 'always',
@@ -69,5 +71,10 @@ function toHistory(requests: ProtocolDefinition['requests'], calls: Calls): Hist
 function toOperation(body: JsonEvent): Operation {
   const { type: f, key = null, value = null, from = null, to = null } = body;
   if (f !== 'cas') return { f, key, value };
-  return { f, key, value: [from, to], ...(body.create_if_not_exists === true && { createIfNotExists: true }) };
+  return {
+    f,
+    key,
+    value: [from, to],
+    ...(body.create_if_not_exists === true && { createIfNotExists: true }),
+  };
 }

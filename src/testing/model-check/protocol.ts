@@ -56,7 +56,10 @@ const LOSS = 'actorum.loss';
 type Local = NodeState & { readonly timeoutsLeft: number };
 type Shared = { readonly calls: Calls; readonly crashesLeft: number };
 
-function createModel(definition: ProtocolDefinition, bounds: ProtocolBounds): Model<Local, AnyEventObject, Shared> {
+function createModel(
+  definition: ProtocolDefinition,
+  bounds: ProtocolBounds,
+): Model<Local, AnyEventObject, Shared> {
   const { nodes: count = countNodes(definition), crashes = 0, timeouts = Number.POSITIVE_INFINITY } = bounds;
   const { requests, workload } = definition;
   const nodes = Array.from({ length: count }, (_, index) => `n${index + 1}`);
@@ -113,7 +116,8 @@ function createModel(definition: ProtocolDefinition, bounds: ProtocolBounds): Mo
     step(id, local, { src, ...body }) {
       const { stored, timeoutsLeft } = local;
       if (body.type === CRASH) return [toOutcome(boot(id, stored), timeoutsLeft)];
-      if (body.type === TIMER) return [toOutcome(step(local, { type: 'timer', id: body.id }), timeoutsLeft - 1)];
+      if (body.type === TIMER)
+        return [toOutcome(step(local, { type: 'timer', id: body.id }), timeoutsLeft - 1)];
       return [toOutcome(step(local, { type: 'message', src, body }), timeoutsLeft)];
     },
     timeouts: (_id, { timers, timeoutsLeft }) =>
@@ -130,7 +134,10 @@ function createModel(definition: ProtocolDefinition, bounds: ProtocolBounds): Mo
         shared: { calls, crashesLeft: crashesLeft - 1 },
       })),
     ],
-    record: (shared, _id, replies) => ({ ...shared, calls: recordReplies(shared.calls, replies as Step['sent']) }),
+    record: (shared, _id, replies) => ({
+      ...shared,
+      calls: recordReplies(shared.calls, replies as Step['sent']),
+    }),
     view: ({ snapshot: { value, context, historyValue }, timers, timeoutsLeft }) => ({
       value,
       context,
@@ -144,7 +151,9 @@ function createModel(definition: ProtocolDefinition, bounds: ProtocolBounds): Mo
     lossOf: (message) => ({ type: LOSS, message }),
     properties: listProperties(definition, bounds),
     describeShared: ({ calls }) =>
-      calls.flatMap((call, index) => (call?.reply ? [`c${index + 1}  got ${eventText(call.reply, null)}`] : [])),
+      calls.flatMap((call, index) =>
+        call?.reply ? [`c${index + 1}  got ${eventText(call.reply, null)}`] : [],
+      ),
     listGaps: () => listGaps(definition, bounds, reached),
   };
 }
@@ -157,7 +166,10 @@ function listProperties(definition: ProtocolDefinition, { timeouts }: ProtocolBo
         kind: claim.kind,
         name: claim.name,
         holds: ({ actors }) =>
-          evaluate(claim, Object.fromEntries(Object.values(actors).map(({ id, snapshot }) => [id, snapshot]))),
+          evaluate(
+            claim,
+            Object.fromEntries(Object.values(actors).map(({ id, snapshot }) => [id, snapshot])),
+          ),
       }),
     );
   return definition.workload === 'lin-kv' ? [linearizability(definition.requests), ...own] : own;
@@ -188,7 +200,8 @@ function listGaps(
 ): string[] {
   const descendants = (state: AnyStateNode): AnyStateNode[] =>
     Object.values(state.states).flatMap((child) => [child, ...descendants(child)]);
-  const isTransient = ({ type, always }: AnyStateNode) => type === 'history' || always?.some(({ guard }) => !guard);
+  const isTransient = ({ type, always }: AnyStateNode) =>
+    type === 'history' || always?.some(({ guard }) => !guard);
   const states = descendants(node.root).filter((state) => !reached.has(state) && !isTransient(state));
   const events = node.events.filter((type) => !reached.has(type) && !/^xstate\.|\*/.test(type));
   const skipped = properties.filter(({ kind }) => kind === 'eventually' && timeouts !== undefined);
@@ -197,6 +210,8 @@ function listGaps(
     ...states.map(({ path }) => `the state "${path.join('.')}"`),
     ...events.map((type) => `the message "${type}"`),
     ...skipped.map(({ name }) => `"${name}" (remove --timeouts)`),
-    ...(workload === null || workload === 'lin-kv' ? [] : [`the checker of ${workload} (sim and test run it)`]),
+    ...(workload === null || workload === 'lin-kv'
+      ? []
+      : [`the checker of ${workload} (sim and test run it)`]),
   ];
 }

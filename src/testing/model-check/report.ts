@@ -118,7 +118,11 @@ function formatViolation(search: FinishedSearch): string {
   let what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';
   if (cycle !== null) what = 'may never happen';
   const listStates = (heading: string, { actors, shared }: World<unknown, unknown, unknown>) =>
-    [heading, ...model.actors.map((actor) => `${actor}  ${model.show(actors[actor])}`), ...(model.describeShared?.(shared) ?? [])].join('\n      ');
+    [
+      heading,
+      ...model.actors.map((actor) => `${actor}  ${model.show(actors[actor])}`),
+      ...(model.describeShared?.(shared) ?? []),
+    ].join('\n      ');
   const parts = [`${what}: ${String(property).replace(/\s+/g, ' ')}`];
   if (search.title !== undefined) parts.push(`Found by the search "${search.title}" (${search.bounds}).`);
   if (violation !== null && prelude.length > 0) {

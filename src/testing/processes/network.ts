@@ -1,13 +1,13 @@
-import { MONITOR } from '../../trace/format.ts';
 import { DelayLine } from '../../host/delay-line.ts';
+import { MONITOR } from '../../trace/format.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
+import { createServices, type Service } from '../workloads/services.ts';
 import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
-import { createServices, type Service } from '../workloads/services.ts';
 
 /**
  * The network between nodes and clients, as in Maelstrom. Messages between nodes take time, and faults can drop, repeat

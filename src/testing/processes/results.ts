@@ -153,7 +153,10 @@ export function checkRun(
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
   const isTooLittle = availability !== null && share < availability && options.rate > 0;
-  const verdict = options.rate === 0 && !options.workload.settles && checked.valid !== false ? { ...checked, ...WITHOUT_LOAD } : checked;
+  const verdict =
+    options.rate === 0 && !options.workload.settles && checked.valid !== false
+      ? { ...checked, ...WITHOUT_LOAD }
+      : checked;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
   const missed = notExercised(run);

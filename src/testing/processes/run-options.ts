@@ -1,8 +1,8 @@
-import type { PropertyMonitor } from '../scenario/property-monitor.ts';
 import { join } from 'node:path';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
+import type { PropertyMonitor } from '../scenario/property-monitor.ts';
 import type { Mix, Settings, Workload } from '../workloads/workload.ts';
 import { timeoutMsFor } from './clients.ts';
 import type { ClusterOptions } from './cluster.ts';

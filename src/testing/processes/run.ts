@@ -1,7 +1,7 @@
-import type { Cause } from '../../maelstrom/protocol/step.ts';
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
+import type { Cause } from '../../maelstrom/protocol/step.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
@@ -201,7 +201,9 @@ export class Run {
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const working = workload.script ? Promise.all(workload.script.map((call) => runner.performer(-1)(call))) : runner.run(concurrency, pace);
+    const working = workload.script
+      ? Promise.all(workload.script.map((call) => runner.performer(-1)(call)))
+      : runner.run(concurrency, pace);
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();

@@ -44,9 +44,13 @@ export class PropertyMonitor {
     if (cause.type === 'message' && isClient(cause.src)) this.#requests += 1;
     if (this.#nodes.size < state.nodes.length) return;
     this.#checks += 1;
-    const snapshots = Object.fromEntries(state.nodes.map((id) => [id, (this.#nodes.get(id) as NodeState).snapshot]));
+    const snapshots = Object.fromEntries(
+      state.nodes.map((id) => [id, (this.#nodes.get(id) as NodeState).snapshot]),
+    );
     this.#pending = this.#pending.filter((one) => !evaluate(one, snapshots));
-    const broken = this.#protocol.properties.find((one) => one.kind === 'always' && !evaluate(one, snapshots));
+    const broken = this.#protocol.properties.find(
+      (one) => one.kind === 'always' && !evaluate(one, snapshots),
+    );
     if (broken !== undefined) this.violation ??= `"${broken.name}" does not hold. ${this.#describeNodes()}`;
   }
 
@@ -80,7 +84,9 @@ export class PropertyMonitor {
   }
 
   #describeNodes(): string {
-    const states = [...this.#nodes].map(([id, { snapshot }]) => `${id} ${stateText(snapshot.value) || 'running'}`);
+    const states = [...this.#nodes].map(
+      ([id, { snapshot }]) => `${id} ${stateText(snapshot.value) || 'running'}`,
+    );
     return `The states are: ${states.sort().join(', ')}`;
   }
 }

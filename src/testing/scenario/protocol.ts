@@ -68,7 +68,10 @@ export function defineProtocol(options: object): ProtocolDefinition {
   if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))
     refuse('requests', "a list of [node, body] pairs, such as [['n1', { type: 'read' }]]");
   if (!Array.isArray(properties) || !properties.every((one) => one?.holds?.length <= 1))
-    refuse('properties', "a list such as [always('a name', (nodes) => …)], whose functions have one parameter");
+    refuse(
+      'properties',
+      "a list such as [always('a name', (nodes) => …)], whose functions have one parameter",
+    );
   if (workload === null && properties.length === 0)
     throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
   return { kind: 'protocol', node, workload, durable, requests, properties };
@@ -118,6 +121,13 @@ export function workloadOf({ workload, requests }: ProtocolDefinition): Workload
       ended: (_client, _call, reply) => outcomeBy(reply, false, ({ type }) => type),
       finalCalls: () => [],
     }),
-    check: () => ({ valid: true, headlines: [], anomalies: [], contradictions: [], figures: [], details: {} }),
+    check: () => ({
+      valid: true,
+      headlines: [],
+      anomalies: [],
+      contradictions: [],
+      figures: [],
+      details: {},
+    }),
   };
 }

@@ -97,7 +97,8 @@ export class Clients {
     const spanMs = this.#prng.pick([5, 100, untilMs / 2]);
     for (const [client, call] of script.entries()) {
       const send = () => {
-        if (this.#network.isUp(call.node)) this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {});
+        if (this.#network.isUp(call.node))
+          this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {});
         else this.#schedule.after(RECONNECT_MS, send);
       };
       this.#schedule.after(fromMs + this.#prng.between(0, spanMs), send);

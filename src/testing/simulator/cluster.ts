@@ -1,8 +1,8 @@
-import { SERVICE_NAMES } from '../../trace/format.ts';
 import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
+import { SERVICE_NAMES } from '../../trace/format.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { lacksMessages } from '../faults/deploy.ts';

@@ -1,4 +1,3 @@
-import type { Settings } from '../workloads/workload.ts';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
 import { Prng } from '../../util/prng.ts';
@@ -14,6 +13,7 @@ import {
   type TimedFault,
 } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
+import type { Settings } from '../workloads/workload.ts';
 import { formatMoves, type Move } from './moves.ts';
 import type { BugName } from './planted-bugs.ts';
 
@@ -71,7 +71,11 @@ export type SimulationOptions = {
 };
 
 /** The module of `--protocol`, with its workload and its default number of nodes. */
-export type SimulatedProtocol = { readonly file: string; readonly workload: Workload | null; readonly nodes: number };
+export type SimulatedProtocol = {
+  readonly file: string;
+  readonly workload: Workload | null;
+  readonly nodes: number;
+};
 
 /** A crash in a certain commit of this node. Commits are counted from 1, across all restarts. */
 export type CrashPoint = {
@@ -279,14 +283,17 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
 /** The seed, and the options that it does not draw: names of the command line, each with its value. */
 export function givenOf(options: SimulationOptions): (readonly [name: string, text: string])[] {
   const { seed, workload, mode, crashAt, timedFaults, moves = [], bug, protocol, settings } = options;
-  const drawn = protocol ? drawProtocolOptions(seed, protocol) : drawOptions(seed, workload, options.actors !== undefined);
+  const drawn = protocol
+    ? drawProtocolOptions(seed, protocol)
+    : drawOptions(seed, workload, options.actors !== undefined);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
     actors: options.actors,
     protocol: protocol?.file,
     topology: settings?.topology,
     'consistency-models': settings?.consistencyModels?.join(),
-    workload: (options.actors ?? protocol) === undefined ? unless(workload, drawOptions(seed).workload) : null,
+    workload:
+      (options.actors ?? protocol) === undefined ? unless(workload, drawOptions(seed).workload) : null,
     mode: unless(mode, drawn.mode),
     seed,
     ...Object.fromEntries(

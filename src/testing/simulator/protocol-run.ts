@@ -81,7 +81,9 @@ export class ProtocolRun extends SimulatedRun<object> {
       yield until(this.schedule.nowMs + RECOVERY_MS, () => !waiting.has(name));
     }
     if (waiting.size === 0 || (waiting.size < names.length && !this.workload.settles)) return;
-    throw new RunFailure(`${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`);
+    throw new RunFailure(
+      `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
+    );
   }
 
   protected override amend(verdict: Verdict): Verdict {

@@ -70,7 +70,10 @@ export function readFixed(given: Given): Fixed {
   }
   const nemesis = textOf('nemesis');
   // A user's protocol can have the faults of any workload without a log.
-  const faults = faultsFor(given.protocol ? 'echo' : (fixed.workload ?? 'lin-kv'), fixed.actors !== undefined);
+  const faults = faultsFor(
+    given.protocol ? 'echo' : (fixed.workload ?? 'lin-kv'),
+    fixed.actors !== undefined,
+  );
   if (nemesis !== undefined) fixed.nemesis = readNemesis(nemesis, faults);
   const crashAt = textOf('crash-at');
   if (crashAt !== undefined) fixed.crashAt = readCrashPoint(crashAt);
@@ -100,7 +103,9 @@ function refuseOthers(name: string, only: readonly string[], workload: string | 
 /** The options of the run with this seed: those that were given, and those that the seed draws. */
 export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): SimulationOptions {
   const { crashRate, clientsPerNode, ...others } = fixed;
-  const drawn = fixed.protocol ? drawProtocolOptions(seed, fixed.protocol) : drawOptions(seed, fixed.workload, fixed.actors !== undefined);
+  const drawn = fixed.protocol
+    ? drawProtocolOptions(seed, fixed.protocol)
+    : drawOptions(seed, fixed.workload, fixed.actors !== undefined);
   const options = { ...drawn, ...others };
   if (clientsPerNode !== undefined)
     options.concurrency = Math.min(clientsPerNode * options.nodes, MAX_CLIENTS);

@@ -11,7 +11,10 @@ import type { RunResult } from './run.ts';
 export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
   const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
-  const name = workload === 'lww-kv' ? `${workload} in mode ${mode}` : (options.actors ?? options.protocol?.file ?? workload);
+  const name =
+    workload === 'lww-kv'
+      ? `${workload} in mode ${mode}`
+      : (options.actors ?? options.protocol?.file ?? workload);
   const load = isScripted(options) ? 'its own requests' : `${clients}, ${formatNumber(opsPerSecond)} ops/s`;
   return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${load}, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
 }
@@ -129,7 +132,12 @@ export function sourceOf(result: RunResult): RunSource {
     seed,
     nodes: simulatedNodes(options),
     facts: [
-      ...(isScripted(options) ? [] : ([['', counted(concurrency, 'client')], ['', `${opsPerSecond} ops/s requested`]] as const)),
+      ...(isScripted(options)
+        ? []
+        : ([
+            ['', counted(concurrency, 'client')],
+            ['', `${opsPerSecond} ops/s requested`],
+          ] as const)),
       ...(hasKeys(options) ? [['', counted(keys, 'key')] as const] : []),
       ['messages take', `${minDelayMs} to ${maxDelayMs} ms`],
     ],

@@ -1,8 +1,8 @@
-import { stateText } from '../../runtime/plain-data.ts';
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
+import { stateText } from '../../runtime/plain-data.ts';
 import type { FaultBand } from '../../testing/faults/fault.ts';
 import type { Contradiction } from '../../testing/histories/index.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';

@@ -56,28 +56,37 @@ describe.each([
   });
 });
 
-describe.each(WORKLOADS.filter((one) => one.isMaelstroms && one.name !== 'txn-read-committed'))('$name', ({ name }) => {
-  const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
-  const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
-  const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
-  const options = '--seed 1 --rate 40 --topology line --nemesis none';
-  const commands = {
-    sim: (file: string) => sim(`${file} ${options} --time-limit 1`),
-    test: (file: string) => test(`${file} ${options} --time-limit 2 --nodes n1,n2 --settle-time 0.2`),
-  };
+describe.each(WORKLOADS.filter((one) => one.isMaelstroms && one.name !== 'txn-read-committed'))(
+  '$name',
+  ({ name }) => {
+    const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
+    const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
+    const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
+    const options = '--seed 1 --rate 40 --topology line --nemesis none';
+    const commands = {
+      sim: (file: string) => sim(`${file} ${options} --time-limit 1`),
+      test: (file: string) => test(`${file} ${options} --time-limit 2 --nodes n1,n2 --settle-time 0.2`),
+    };
 
-  it.each(['sim' as const, ...soakOnly('test' as const)])('judges a chart that uses a service in %s', async (command) => {
-    expect(await commands[command](correct)).toMatchObject({ status: 0 });
-    expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
-  });
-});
+    it.each(['sim' as const, ...soakOnly('test' as const)])(
+      'judges a chart that uses a service in %s',
+      async (command) => {
+        expect(await commands[command](correct)).toMatchObject({ status: 0 });
+        expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
+      },
+    );
+  },
+);
 
 describe('the tutorial', () => {
   const page = readFileSync('docs/first-protocol.md', 'utf8');
   const blocks = [...page.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, text = '']) => text);
   const [source = ''] = blocks;
   const [success = '', counterexample = ''] = blocks.filter((text) => text.startsWith('election.mjs:'));
-  const repaired = source.replace('  durable: [],\n', String(blocks.find((text) => text.startsWith('  durable'))));
+  const repaired = source.replace(
+    '  durable: [],\n',
+    String(blocks.find((text) => text.startsWith('  durable'))),
+  );
   const election = save('election.mjs', source);
   const fixed = save('fixed.mjs', repaired);
 
@@ -92,7 +101,11 @@ describe('the tutorial', () => {
   it('keeps its vote in the data directory of a real node', () => {
     const askAs = (src: string) => {
       const messages = [
-        { src: 'c1', dest: 'n3', body: { type: 'init', msg_id: 1, node_id: 'n3', node_ids: ['n1', 'n2', 'n3'] } },
+        {
+          src: 'c1',
+          dest: 'n3',
+          body: { type: 'init', msg_id: 1, node_id: 'n3', node_ids: ['n1', 'n2', 'n3'] },
+        },
         { src, dest: 'n3', body: { type: 'ask' } },
       ];
       const input = messages.map((message) => `${JSON.stringify(message)}\n`).join('');
@@ -106,7 +119,10 @@ describe('the tutorial', () => {
 
   it('has its properties checked, and its chart traced, in real processes', async () => {
     // Each candidate wins with its own vote, before it has asked anybody.
-    const file = save('hasty.mjs', source.replace('> context.nodes.length / 2', '> 0').replace("entry: 'askForVotes',", ''));
+    const file = save(
+      'hasty.mjs',
+      source.replace('> context.nodes.length / 2', '> 0').replace("entry: 'askForVotes',", ''),
+    );
     const result = await test(`${file} --nodes n1,n2 --time-limit 1 --trace run.jsonl`);
     expect(result).toMatchObject(ending(1, 'The states are: n1 leader, n2 leader'));
     expect(readFileSync(join(folder, 'run.jsonl'), 'utf8')).toMatch(/"kind":"chart".*"election node"/);

@@ -12,7 +12,10 @@ function enter(busy: object) {
     states: { idle: { on: { go: 'busy' }, after: { 50: 'busy' } }, busy },
   });
   const definition = { node, durable: ['list'] };
-  const { state } = stepNode(definition, null, { type: 'start', input: { id: 'n1', nodes: ['n1'], stored: {} } });
+  const { state } = stepNode(definition, null, {
+    type: 'start',
+    input: { id: 'n1', nodes: ['n1'], stored: {} },
+  });
   return stepNode(definition, state, { type: 'message', src: 'c1', body: { type: 'go' } });
 }
 
@@ -20,8 +23,14 @@ let counter = 0;
 const send = (dest: string, body: object) => ({ entry: emit({ type: 'send', dest, body }) });
 
 it.each([
-  ['is not deterministic, because it uses Math.random', { entry: assign({ rare: () => Math.random() < 1e-9 }) }],
-  ['is not deterministic, because it uses the time', { entry: assign({ at: () => new Date().getFullYear() }) }],
+  [
+    'is not deterministic, because it uses Math.random',
+    { entry: assign({ rare: () => Math.random() < 1e-9 }) },
+  ],
+  [
+    'is not deterministic, because it uses the time',
+    { entry: assign({ at: () => new Date().getFullYear() }) },
+  ],
   ['is not deterministic, because the same step', { entry: assign({ id: () => ++counter }) }],
   ['invokes a promise or another actor in state "busy"', { invoke: { src: fromPromise(async () => 1) } }],
   ['throws: Unexpected end', { entry: () => JSON.parse('') }],
@@ -48,7 +57,9 @@ it.each([
   ['properties', { properties: [() => true] }],
   ['durables', { durables: [] }],
 ])('refuses a wrong option "%s" by its name', (name, wrong) => {
-  expect(() => protocol({ node: createMachine({}), workload: 'echo', ...wrong } as never)).toThrow(`"${name}"`);
+  expect(() => protocol({ node: createMachine({}), workload: 'echo', ...wrong } as never)).toThrow(
+    `"${name}"`,
+  );
 });
 
 it('takes the types of durable fields and requests from the machine', () => {

@@ -18,7 +18,9 @@ export function headlineOf(world: World): string {
 
 /** The roles of other programs and of users' protocols are not known. */
 function opaqueNodesOf({ nodes }: World): string | null {
-  const { length } = [...nodes.values()].filter(({ isOpaque, actors }) => (isOpaque && actors.size === 0) || actors.has('node'));
+  const { length } = [...nodes.values()].filter(
+    ({ isOpaque, actors }) => (isOpaque && actors.size === 0) || actors.has('node'),
+  );
   return length === 0 ? null : counted(length, 'node runs', 'nodes run');
 }
 
