@@ -116,8 +116,10 @@ function overTime(run: ReportedRun): string {
   if (operations.length + faults.length + messages.types.length === 0) {
     return '<p class="note">The run ended before anything happened that could be drawn.</p>';
   }
-  // Only with linearizable registers is the lack of a leader worth a picture.
-  const hasLeaders = run.data.leaderships.length > 0 || ['lin-kv', 'ryw-kv'].includes(run.source.workload);
+  // Only with linearizable registers is the lack of a leader worth a picture. A user's protocol may need none.
+  const { workload, command } = run.source;
+  const expectsLeader = ['lin-kv', 'ryw-kv'].includes(workload) && !command.includes(' --protocol');
+  const hasLeaders = run.data.leaderships.length > 0 || expectsLeader;
   // A history from a file has neither leaders nor messages, whose figure is the last.
   const [first = '', ...others] =
     run.source.ran === 'verify' ? figuresOf(run.data, false).slice(0, -1) : figuresOf(run.data, hasLeaders);

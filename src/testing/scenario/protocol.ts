@@ -9,7 +9,8 @@ import { outcomeBy } from '../workloads/maelstrom.ts';
 import type { Call, Workload } from '../workloads/workload.ts';
 import type { Claim } from './properties.ts';
 
-const WORKLOAD_NAMES = [
+/** Maelstrom's workloads. */
+export const PROTOCOL_WORKLOADS = [
   'echo',
   'unique-ids',
   'broadcast',
@@ -27,7 +28,7 @@ export type ProtocolOptions<M extends AnyStateMachine> = {
   /** The chart that every node runs. It gets a `ProtocolInput` and each message's body with `src`, and emits `SendEvent`s. */
   readonly node: M;
   /** The Maelstrom workload whose clients and checker `test` and `sim` use. Optional with `requests` and `properties`. */
-  readonly workload?: (typeof WORKLOAD_NAMES)[number];
+  readonly workload?: (typeof PROTOCOL_WORKLOADS)[number];
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (keyof ContextFrom<M> & string)[];
   /** What clients send in `check`, and without a workload: each request once, in any order. */
@@ -44,7 +45,7 @@ export type Snapshots = { readonly [node: string]: AnyMachineSnapshot };
 /** The checked options of `protocol`, with their defaults. */
 export type ProtocolDefinition = NodeDefinition & {
   readonly kind: 'protocol';
-  readonly workload: (typeof WORKLOAD_NAMES)[number] | null;
+  readonly workload: (typeof PROTOCOL_WORKLOADS)[number] | null;
   readonly requests: readonly (readonly [node: string, body: JsonEvent])[];
   readonly properties: readonly Claim<Snapshots>[];
 };
@@ -62,7 +63,7 @@ export function defineProtocol(options: object): ProtocolDefinition {
   const unknown = Object.keys(options).find((name) => !FIELDS.includes(name));
   if (unknown !== undefined)
     throw new UsageError(`protocol() has no field "${unknown}"`, `it takes ${inWords(FIELDS, 'and')}`);
-  if (workload !== null) oneOf('"workload" of protocol()', workload, WORKLOAD_NAMES);
+  if (workload !== null) oneOf('"workload" of protocol()', workload, PROTOCOL_WORKLOADS);
   if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
     refuse('durable', "a list of context fields, such as ['ballot']");
   if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))

@@ -33,7 +33,7 @@ const MESSAGES: { readonly [type: string]: (body: Body) => string } = {
   'forward.response': () => 'answer',
   'gossip.push': () => 'new value',
   write: ({ value }) => `write ${valueText(value)}`,
-  read_ok: ({ value }) => `it is ${valueText(value)}`,
+  read_ok: ({ value }) => (value === undefined ? 'ok' : `it is ${valueText(value)}`),
 };
 
 /** What a message says, in a few words; empty for routine between nodes, such as heartbeats. */

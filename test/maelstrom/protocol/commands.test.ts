@@ -7,7 +7,7 @@ import { chartsCommand } from '../../../src/cli/charts.ts';
 import { checkCommand } from '../../../src/cli/check.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
-import { WORKLOADS } from '../../../src/testing/workloads/index.ts';
+import { PROTOCOL_WORKLOADS } from '../../../src/testing/scenario/protocol.ts';
 import { runCommand } from '../../support/command.ts';
 import { soakOnly } from '../../support/more.ts';
 
@@ -38,8 +38,11 @@ describe.each([
   const correct = save(`${name}.ts`, source);
   const buggy = save(`${name}-bug.ts`, source, { BUG: '1' });
 
-  it('has a bug that check finds', async () => {
-    expect(await check(`${buggy} --crashes 1`)).toMatchObject(ending(1, step));
+  // With two nodes, Paxos loses a value only if both crash. That search is far smaller than one with three nodes.
+  const bounds = name === 'paxos' ? ['--nodes 2 --crashes 2', ...soakOnly('--crashes 1')] : ['--crashes 1'];
+
+  it.each(bounds)('has a bug that check finds with %s', async (options) => {
+    expect(await check(`${buggy} ${options}`)).toMatchObject(ending(1, step));
   });
 
   it('has a bug that sim finds and replays, and passes the same run without it', async () => {
@@ -56,27 +59,24 @@ describe.each([
   });
 });
 
-describe.each(WORKLOADS.filter((one) => one.isMaelstroms && one.name !== 'txn-read-committed'))(
-  '$name',
-  ({ name }) => {
-    const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
-    const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
-    const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
-    const options = '--seed 1 --rate 40 --topology line --nemesis none';
-    const commands = {
-      sim: (file: string) => sim(`${file} ${options} --time-limit 1`),
-      test: (file: string) => test(`${file} ${options} --time-limit 2 --nodes n1,n2 --settle-time 0.2`),
-    };
+describe.each(PROTOCOL_WORKLOADS)('%s', (name) => {
+  const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
+  const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
+  const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
+  const options = '--seed 1 --rate 40 --topology line --nemesis none';
+  const commands = {
+    sim: (file: string) => sim(`${file} ${options} --time-limit 1`),
+    test: (file: string) => test(`${file} ${options} --time-limit 2 --nodes n1,n2 --settle-time 0.2`),
+  };
 
-    it.each(['sim' as const, ...soakOnly('test' as const)])(
-      'judges a chart that uses a service in %s',
-      async (command) => {
-        expect(await commands[command](correct)).toMatchObject({ status: 0 });
-        expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
-      },
-    );
-  },
-);
+  it.each(['sim' as const, ...soakOnly('test' as const)])(
+    'judges a chart that uses a service in %s',
+    async (command) => {
+      expect(await commands[command](correct)).toMatchObject({ status: 0 });
+      expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
+    },
+  );
+});
 
 describe('the tutorial', () => {
   const page = readFileSync('docs/first-protocol.md', 'utf8');

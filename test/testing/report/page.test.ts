@@ -97,6 +97,12 @@ describe('the page of a run', () => {
     expect(document.querySelector('.note')?.textContent).toContain('before anything happened');
   });
 
+  it("does not mention leaders for a user's protocol without any", () => {
+    const history = new Script().op(0, { f: 'write', value: 1 }, [1, 2]).history();
+    const { document } = parsed([sourceWith(history, { command: 'npx actorum test --protocol paxos.ts' })]);
+    expect(document.querySelector('.over-time')?.textContent).not.toMatch(/leader/i);
+  });
+
   it('escapes all values, so that they cannot become HTML', () => {
     const { html, document } = parsed([violatedRun()]);
     expect(html.includes('<img'), 'a key is not HTML').toBe(false);

@@ -2,7 +2,6 @@ import type { NodeView, World } from '../../../trace/world.ts';
 import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
 import { entriesOf, logOf, statusesOf } from './node-status.ts';
-import { familyOf } from './picture.ts';
 import { Client, Link, MAX_BOXES, MAX_LABELS, Member, Message, ringOf } from './ring.tsx';
 
 type ClusterProps = {
@@ -36,11 +35,11 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
             choose={() => choose(status.name)}
           />
         ))}
-        {flights.map(({ arrow: { id, from, to, type, text, receivedMs }, progress, isLost }) => (
+        {flights.map(({ arrow: { id, from, to, family, text, receivedMs }, progress, isLost }) => (
           <Message
             // Copies of a message have the same id.
             key={receivedMs.length > 1 ? `${id} ${progress}` : id}
-            family={familyOf(type)}
+            family={family}
             {...{ ring, from, to, progress, text, showsText, isLost }}
           />
         ))}

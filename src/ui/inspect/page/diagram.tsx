@@ -3,7 +3,7 @@ import { drawLamport, type Message, type Note } from '../../../util/html/lamport
 import { svg } from '../../../util/html/plot.ts';
 import { latestArrows } from './arrows.ts';
 import { useSize } from './frames.tsx';
-import { type Arrow, beganMs, CLIENTS, familyOf, type Picture } from './picture.ts';
+import { type Arrow, beganMs, CLIENTS, type Picture } from './picture.ts';
 import type { Props } from './view.ts';
 
 /** More messages than the diagram has rows. */
@@ -46,7 +46,7 @@ function toMessage(arrow: Arrow, picture: Picture, nowMs: number): Message {
   const arrivedMs = arrow.receivedMs.find((t) => t <= nowMs) ?? null;
   const lost = arrivedMs === null && arrow.lost !== null && arrow.lost.t <= nowMs ? arrow.lost : null;
   // The short text of other messages would repeat their type.
-  const about = /^append|vote\.response/.test(type) ? `${type} ${text}`.trimEnd() : type;
+  const about = text !== type && /^append|vote\.response/.test(type) ? `${type} ${text}`.trimEnd() : type;
   const words = `${from} → ${to} ${about}${lost === null ? '' : ` (lost: ${lost.why})`}`;
   const isTimed = arrivedMs !== null && arrow.sentMs !== null;
   return {
@@ -58,6 +58,6 @@ function toMessage(arrow: Arrow, picture: Picture, nowMs: number): Message {
     words,
     arrivalWords: `${to} receives ${type} from ${from}`,
     title: isTimed ? `${words}, took ${(arrivedMs - timeMs).toFixed(1)} ms` : words,
-    attributes: { class: lost === null ? familyOf(type) : 'lost', 'data-ms': String(arrivedMs ?? timeMs) },
+    attributes: { class: lost === null ? arrow.family : 'lost', 'data-ms': String(arrivedMs ?? timeMs) },
   };
 }

@@ -10,6 +10,8 @@ export type Arrow = {
   readonly from: string;
   readonly to: string;
   readonly type: string;
+  /** The group that determines its colour. */
+  readonly family: string;
   /** What it says, in a few words; empty for routine. */
   readonly text: string;
   /** An append without entries, or the response to any append. */
@@ -39,17 +41,18 @@ export class Picture {
   readonly nodes: string[];
   /** In the order in which they were sent (or, if that is not known, arrived). */
   arrows: Arrow[] = [];
-  /** All types of messages so far. */
-  readonly types = new Set<string>();
+  /** The families of all messages so far. */
+  readonly families = new Set<string>();
   readonly phases = new Map<string, Phase[]>();
   bands: Band[] = [];
   /** In the order of their times. */
   news: News[] = [];
-  /** The time of the first step of a durable actor; null if the run has none. */
+  /** The time of the first step of a user's chart; null if the run has none. */
   firstUserChartMs: number | null = null;
   /** The links on which entries wait for their response, as `follower leader`. */
   readonly #unanswered = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
+  #runsUserProtocol = false;
 
   constructor(nodes: readonly string[]) {
     this.nodes = [...nodes];
@@ -159,18 +162,22 @@ export class Picture {
   ): void {
     const type = body?.type ?? '';
     if (type === 'append.request' && !isHeartbeat(body)) this.#unanswered.add(`${to} ${from}`);
+    // A user's nodes may give their messages any type, including those of ours.
+    const isUsers = this.#runsUserProtocol && this.nodes.includes(from) && this.nodes.includes(to);
+    const family = isUsers ? 'peer' : familyOf(type);
     this.arrows.push({
       id,
       from,
       to,
       type,
-      text: messageText(body ?? { type }),
-      isHeartbeat: isHeartbeat(body),
+      family,
+      text: isUsers ? type : messageText(body ?? { type }),
+      isHeartbeat: !isUsers && isHeartbeat(body),
       isAck: type === 'append.response' && this.#unanswered.delete(`${from} ${to}`),
       ...times,
       lost: null,
     });
-    this.types.add(type);
+    this.families.add(family);
     this.#byId.set(id, this.arrows.at(-1) as Arrow);
   }
 
@@ -187,6 +194,7 @@ export class Picture {
   #see(node: string, t: number, world: World): void {
     if (!this.nodes.includes(node)) this.nodes.push(node);
     const view = world.nodes.get(node);
+    if (view?.actors.has('node')) this.#runsUserProtocol = true;
     const phases = this.phases.get(node) ?? [];
     const lastRole = phases.at(-1)?.role;
     const role = SERVICE_NAMES.includes(node) ? 'other' : roleOf(view, true);

@@ -10,7 +10,7 @@ import { headlineOf } from './headline.ts';
 import { stateText } from './labels.ts';
 import { logOf } from './node-status.ts';
 import { Overview } from './overview.tsx';
-import { familyOf, type Picture } from './picture.ts';
+import type { Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
 import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
 
@@ -119,7 +119,7 @@ function Welcome() {
 function Legend(props: Props) {
   const { picture } = props.recording;
   const { filter } = props.view;
-  const families = [...new Set([...picture.types].map(familyOf))];
+  const families = [...picture.families];
   // Alone, this entry would look like a status.
   if (families.length > 0) families.push('lost');
   return (
@@ -131,7 +131,7 @@ function Legend(props: Props) {
         </span>
       ))}
       <span class="grow" />
-      {hasDetails(props) ? (
+      {hasDetails(props) && picture.families.has('append') ? (
         <label>
           <input
             type="checkbox"

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest';
 import type { StateValue, TraceRecord } from '../../../../src/trace/format.ts';
 import { apply, emptyWorld } from '../../../../src/trace/world.ts';
 import { headlineOf } from '../../../../src/ui/inspect/page/headline.ts';
+import { statusesOf } from '../../../../src/ui/inspect/page/node-status.ts';
+import { Picture } from '../../../../src/ui/inspect/page/picture.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
@@ -59,4 +61,29 @@ it.each<[string, readonly TraceRecord[]]>([
   const world = emptyWorld(NODES);
   for (const record of records) apply(world, record);
   expect(headlineOf(world)).toBe(sentence);
+});
+
+it("describes a user's protocol with its own states and messages", () => {
+  const world = emptyWorld(NODES);
+  const picture = new Picture(NODES);
+  const records: TraceRecord[] = [
+    {
+      kind: 'step',
+      t: 1,
+      node: 'n1',
+      actor: 'node',
+      chart: 'commit node',
+      event: { type: 'begin' },
+      state: 'collecting',
+      context: {},
+    },
+    { kind: 'send', t: 1, id: 1, from: 'n1', to: 'n2', body: { type: 'vote.request' } },
+  ];
+  for (const record of records) {
+    apply(world, record);
+    picture.add(record, world);
+  }
+  expect(headlineOf(world)).toBe('1 node runs.');
+  expect(statusesOf(world, ['n1'])).toMatchObject([{ text: 'collecting' }]);
+  expect(picture.arrows).toMatchObject([{ family: 'peer', text: 'vote.request' }]);
 });
