@@ -40,6 +40,9 @@ type Served = Response | Buffer | Sliced<Buffer>;
 /** Converts an encoded response to another format. */
 type Convert = (protobuf: Buffer) => Sliced<Buffer>;
 
+/** The request side of a stream in gRPC or in the gateway. */
+type Input<T> = { readonly requests: AsyncIterable<T>; decode(request: T): Message };
+
 /** The client's end of one call. */
 export type Caller = {
   /** It has sent the metadata `hasleader: true`. */
@@ -131,12 +134,7 @@ export class Calls {
   }
 
   /** Serves a streaming call until one side ends it. */
-  async stream(
-    method: StreamingMethod,
-    caller: Caller,
-    requests: AsyncIterable<Message>,
-    output: Output,
-  ): Promise<void> {
+  async stream<T>(method: StreamingMethod, caller: Caller, input: Input<T>, output: Output): Promise<void> {
     const write: typeof output.write = (bytes, done) => {
       this.#hold(caller, bytes.length);
       output.write(bytes, () => {
@@ -162,7 +160,7 @@ export class Calls {
     try {
       this.#admit(caller, this.#streams.size);
       this.#endIfCutOff(caller, responses);
-      await method.serve(this.member, this.#pace(caller, requests, responses), responses);
+      await method.serve(this.member, this.#pace(caller, input, responses), responses);
       responses.end(null);
     } catch (error) {
       if (!responses.hasEnded) responses.end(this.#convert(error));
@@ -204,13 +202,13 @@ export class Calls {
   }
 
   /** Takes a stream's next request only when the client has read the earlier responses. */
-  async *#pace(caller: Caller, requests: AsyncIterable<Message>, responses: ResponseStream<Response>) {
+  async *#pace<T>(caller: Caller, { requests, decode }: Input<T>, responses: ResponseStream<Response>) {
     if (this.#isClosing) throw etcdError('stopped');
     for await (const request of requests) {
-      await responses.ready();
+      if (!responses.isReady) await responses.ready();
       if (responses.hasEnded) return;
       this.#checkRate(caller);
-      yield request;
+      yield decode(request);
     }
   }
 

@@ -89,11 +89,9 @@ async function route(
     );
     return result instanceof RpcError ? sendError(response, result) : send(response, 200, result);
   }
-  async function* requests() {
-    for await (const text of texts) yield decode(calls, rpc, text);
-  }
+  const input = { requests: texts, decode: (text: string) => decode(calls, rpc, text) };
   response.setHeader('content-type', JSON_TYPE);
-  return calls.stream(method, caller, requests(), createOutput(calls, rpc, response));
+  return calls.stream(method, caller, input, createOutput(calls, rpc, response));
 }
 
 function createOutput(calls: Calls, { output, methodKind }: DescMethod, response: ServerResponse): Output {

@@ -71,11 +71,11 @@ function handleStream(
   callerOf: (call: Call) => Caller,
 ): handleBidiStreamingCall<Buffer, Buffer> {
   return (call) => {
-    async function* requests() {
-      for await (const bytes of call.iterator({ destroyOnReturn: false }))
-        yield decode(calls, method.rpc, bytes);
-    }
-    void calls.stream(method, callerOf(call), requests(), {
+    const input = {
+      requests: call.iterator({ destroyOnReturn: false }),
+      decode: (bytes: Buffer) => decode(calls, method.rpc, bytes),
+    };
+    void calls.stream(method, callerOf(call), input, {
       write: (bytes, done) => call.write(bytes, done),
       end: (error) => (error === null ? call.end() : call.emit('error', error)),
     });

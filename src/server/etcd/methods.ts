@@ -13,7 +13,7 @@ import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from '.
 import { idOf, type Member } from './member.ts';
 import { checkHealth, watchHealth } from './probes.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
-import { encodeLease, encodeLeases, encodeResult } from './responses.ts';
+import { encodeLease, encodeLeases, encodeRenewal, encodeResult } from './responses.ts';
 import * as pb from './rpc_pb.ts';
 import type { ResponseStream } from './stream.ts';
 import { serveWatches } from './watch.ts';
@@ -169,16 +169,24 @@ async function keepAlive(
   requests: AsyncIterable<pb.LeaseKeepAliveRequest>,
   responses: ResponseStream<Init<typeof pb.LeaseKeepAliveResponseSchema>>,
 ) {
-  const open: Promise<void>[] = [];
+  let open = 0;
+  let latest: Promise<void> | undefined;
+  const answer = async (id: bigint, earlier: typeof latest) => {
+    try {
+      const ttlMs = await (id === 0n ? 0 : member.renew(String(id)));
+      await earlier;
+      responses.sendEncoded(encodeRenewal(member.header(), id, toSeconds(ttlMs)));
+    } catch (error) {
+      responses.end(error as RpcError);
+    }
+    open -= 1;
+  };
   for await (const { ID } of requests) {
-    const renewal = ID === 0n ? 0 : member.renew(String(ID));
-    const answered = Promise.all([renewal, open.at(-1)]).then(
-      ([ttlMs]) => responses.send({ header: member.header(), ID, TTL: toSeconds(ttlMs) }),
-      (error: RpcError) => responses.end(error),
-    );
-    if (open.push(answered) === MAX_RENEWALS) await open.shift();
+    open += 1;
+    latest = answer(ID, latest);
+    if (open === MAX_RENEWALS) await latest;
   }
-  await open.at(-1);
+  await latest;
 }
 
 async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTimeToLiveRequest) {

@@ -5,8 +5,8 @@ import type { KeyChange } from '../../replica/raft/keys/history.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 
 /**
- * Encodes the responses that can be large, with the field numbers of rpc.proto. The generated code takes several times as
- * long, cannot pause within a large response, and cannot share an encoded event between watches.
+ * Encodes the responses that are large or frequent, with the field numbers of rpc.proto. The generated code takes several
+ * times as long, cannot pause within a large response, and cannot share an encoded event between watches.
  */
 
 const { Writer } = protobuf;
@@ -33,6 +33,14 @@ export function formatKey(key: Bytes): Buffer {
 /** Encodes a `RangeResponse`, `PutResponse`, `DeleteRangeResponse` or `TxnResponse`. */
 export function* encodeResult(header: Header, result: StepResult): Sliced<Buffer> {
   return yield* join(yield* encodeFields(writeHeader(header), result));
+}
+
+/** Encodes a `LeaseKeepAliveResponse`. */
+export function encodeRenewal(header: Header, id: bigint, ttlSeconds: bigint): Buffer {
+  const writer = writeHeader(header);
+  writeBigInt(writer, 2, id);
+  writeBigInt(writer, 3, ttlSeconds);
+  return writer.finish() as Buffer;
 }
 
 /** Encodes a `LeaseTimeToLiveResponse`. */
