@@ -10,6 +10,7 @@ import {
   loadKey,
   STRING_KEYS,
   sizeOf,
+  type Write,
 } from './key-items.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
@@ -136,9 +137,16 @@ export class KeyHistory {
     return this.#bytes;
   }
 
-  /** Runs work that records the changes of one revision. Readers see none of them before it has ended. */
-  *isolate(work: Sliced): Sliced {
+  /** Runs work that records these writes, all at one revision. Readers see none of them before it has ended. */
+  *isolate(revision: number, writes: readonly Write[], work: Sliced): Sliced {
     this.#heldRevision = this.#revision;
+    if (this.#wouldOverflow(writes)) {
+      // This spares building an index that the same revision would trim again, key by key.
+      this.#floor = revision;
+      this.#latest.clear();
+      yield* this.#dropThrough(revision);
+      this.clear(revision);
+    }
     yield* work;
     this.#heldRevision = null;
   }
@@ -153,7 +161,7 @@ export class KeyHistory {
       return;
     }
     const block = this.#openBlock();
-    const bytes = CHANGE_BYTES + key.length + sizeOf(replaced);
+    const bytes = measureChange(key, replaced);
     block.unflushed ??= [...this.#readBlock(block)];
     block.unflushed.push(replaced ?? null);
     block.bytes += bytes;
@@ -261,6 +269,15 @@ export class KeyHistory {
     ] satisfies BoundsItem);
   }
 
+  #wouldOverflow(writes: readonly Write[]): boolean {
+    let bytes = 0;
+    for (const [key, , replaced] of writes) {
+      bytes += measureChange(key, replaced);
+      if (bytes > this.#limitBytes) return true;
+    }
+    return false;
+  }
+
   #link(block: Block, revision: number, key: Bytes, growth: number): void {
     const earlier = this.#latest.get(key) ?? null;
     // The changes of a key share one string.
@@ -352,6 +369,10 @@ export class KeyHistory {
     this.#items.set(nameOf(CHANGES, block), undefined);
     this.#items.set(nameOf(REPLACED, block), undefined);
   }
+}
+
+function measureChange(key: Bytes, replaced: KeyItem | undefined): number {
+  return CHANGE_BYTES + key.length + sizeOf(replaced);
 }
 
 function lastRevision({ links }: Block): number {

@@ -42,6 +42,9 @@ type Basics = [written: number, value: Json, created: number, version: number];
 /** What a scan finds. It also reports deleted keys that it passes, and `STILL_SORTING`, so that it can pause. */
 export type KeyEntry = readonly [key: Bytes, item: KeyItem | undefined];
 
+/** Null deletes the key. `stored` spares a second read of the item that the write replaces. */
+export type Write = readonly [key: Bytes, state: KeyValue | null, stored?: KeyItem | undefined];
+
 /** Returns the key in an item's name. `join` copies it, because V8 compares a slice of a string much more slowly. */
 export function keyIn(name: string): Bytes {
   return [name.charAt(STRING_KEYS.length), name.slice(STRING_KEYS.length + 1)].join('');

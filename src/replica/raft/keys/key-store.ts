@@ -236,8 +236,9 @@ export class KeyStore {
   *#writeAtomically(writes: Plan['writes'], stamps: Stamps): Sliced<Refusal | null> {
     const refusal = this.deleted.check(writes, stamps);
     if (refusal !== null) return refusal;
-    if (writes.length <= 1) runToEnd(this.#writeAll(writes));
-    else yield* this.#history.isolate(this.#spans.isolate(this.#items.isolate(this.#writeAll(writes))));
+    const work = this.#writeAll(writes);
+    if (writes.length <= 1) runToEnd(work);
+    else yield* this.#history.isolate(this.#index, writes, this.#spans.isolate(this.#items.isolate(work)));
     return null;
   }
 

@@ -30,7 +30,15 @@ import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
 import { estimateSize } from '../state-items.ts';
-import { decodeMetadata, encodeKey, INLINE_BYTES, type KeyEntry, type KeyItem, sizeOf } from './key-items.ts';
+import {
+  decodeMetadata,
+  encodeKey,
+  INLINE_BYTES,
+  type KeyEntry,
+  type KeyItem,
+  sizeOf,
+  type Write,
+} from './key-items.ts';
 import type { KeyView } from './key-view.ts';
 
 /** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
@@ -65,9 +73,6 @@ export type Setting = {
   /** The caller refuses a plan that deletes more keys than this, so a deletion need not look for further ones. */
   readonly maxDeletions?: number;
 };
-
-/** Null deletes the key. `stored` spares a second read of the item that the write replaces. */
-export type Write = readonly [key: Bytes, state: KeyValue | null, stored?: KeyItem | undefined];
 
 /** What a transaction answers, and what it writes, in order. */
 export type Plan = {
@@ -205,6 +210,8 @@ class Draft {
   readonly #setting: Setting;
   readonly #keys: KeyView;
   readonly #written = sortedMap<KeyItem | undefined>();
+  /** The chosen steps that have not ended. Nothing reads the writes of the last one, so `#written` omits them. */
+  #stepsLeft = 0;
   #length = 0;
   readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
   #scanSeesWrites = false;
@@ -224,6 +231,7 @@ class Draft {
     const steps: (Leaf | Branch)[] = [];
     for (const step of succeeded ? success : failure)
       steps.push(step.type === 'txn' ? yield* this.chooseBranch(step) : step);
+    this.#stepsLeft += steps.length;
     return { type: 'txn', succeeded, steps };
   }
 
@@ -233,6 +241,7 @@ class Draft {
       this.#lengthen(RESULT_LENGTH);
       if (this.excess !== null) break;
       results.push(yield* this.#run(step));
+      this.#stepsLeft -= 1;
       yield 1;
     }
     return { type: 'txn', revision: this.#revision, succeeded, results };
@@ -377,8 +386,8 @@ class Draft {
   }
 
   #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
-    const isFirst = this.#written.set(key, state === null ? undefined : encodeKey(state));
-    this.writes.push([key, state, isFirst ? before : undefined]);
+    this.writes.push([key, state, this.#written.has(key) ? undefined : before]);
+    if (this.#stepsLeft > 1) this.#written.set(key, state === null ? undefined : encodeKey(state));
   }
 
   #decode(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
