@@ -114,8 +114,11 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
       return readInSlices(node, readCounts());
     },
     async messages(after, limit) {
+      function* readPage() {
+        return { index: revision(), ...(yield* actors.messages(after, limit)) };
+      }
       await awaitReadable(node, null);
-      return { ...takePage(actors.messages(after), limit, ({ event }) => event.length), index: revision() };
+      return readInSlices(node, readPage());
     },
     async watch(type, id, after) {
       const name = nameOf(type, id);

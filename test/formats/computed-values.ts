@@ -8,6 +8,7 @@ import { DigestTrie } from '../../src/replica/gossip/digest-trie.ts';
 import { ActorTables } from '../../src/replica/raft/actor-tables.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { encodeClientId } from '../../src/stores/postgres/rows.ts';
+import { runToEnd } from '../../src/util/sliced.ts';
 
 const ODD_TEXT = 'ä\0\x01/😀\ud800';
 
@@ -60,10 +61,11 @@ function listActorItems(): unknown[] {
   };
   const change = { timeMs: 3, row, emitted: '[]', step: { cause: '{}', limit: 9 } } as const;
   let revision = 100;
-  for (let step = 0; step < 11; step += 1) tables.apply({ ...change, name: `t/${ODD_TEXT}` }, ++revision);
+  for (let step = 0; step < 11; step += 1)
+    runToEnd(tables.apply({ ...change, name: `t/${ODD_TEXT}` }, ++revision));
   for (const name of ['t/first', 't/second', 't/third']) {
-    tables.apply({ ...change, name }, ++revision);
-    tables.apply({ name, timeMs: 4, row: null }, ++revision);
+    runToEnd(tables.apply({ ...change, name }, ++revision));
+    runToEnd(tables.apply({ name, timeMs: 4, row: null }, ++revision));
   }
   return [...items.scan('')];
 }

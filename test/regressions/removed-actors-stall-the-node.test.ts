@@ -66,3 +66,59 @@ it('a new leader takes over its mailboxes in several turns', async () => {
   expect(turns.reduce((sum, count) => sum + count, 0)).toBe(MANY);
   expect(Math.max(...turns)).toBeLessThanOrEqual(SLICE_COST);
 });
+
+it('a list pauses between the groups of actors that it merges', () => {
+  const { tables, items } = new ReplicatedState();
+  for (let id = 1000; id < 1200; id += 1) {
+    items.set(`count/t/${3000 - id}`, [0, [1, {}]]);
+    items.set(`state/${3000 - id}/${id}`, [0, null]);
+  }
+  const search = tables.view((view) => view.groups('t/'));
+  expect(advance(search, 100).done).toBe(false);
+  const list = tables.view((view) => view.ids('t/', runToEnd(search), '1004', 2));
+  expect(advance(list, 100).done).toBe(false);
+  expect(runToEnd(list)).toEqual(['1005', '1006']);
+});
+
+it('the expiry of idempotency records pauses between removed ones, and finds the record behind them', () => {
+  const { idempotency, items } = new ReplicatedState();
+  runToEnd(idempotency.forget(1, 1));
+  for (let number = 0; number < MANY; number += 1)
+    for (const prefix of ['once/', 'expiry/000000000/']) items.set(prefix + number, undefined);
+  const key = { clientId: 'last', number: 0, ackedBelow: 0 };
+  idempotency.record(key, { index: 1, outcome: { type: 'write_ok' }, hash: 0 });
+  for (const work of [idempotency.isEmpty(), idempotency.isSweeping(), idempotency.forget(9000, 2)]) {
+    expect(advance<unknown>(work, 100).done).toBe(false);
+    expect([idempotency.minute, idempotency.has('last')]).toEqual([1, true]);
+    expect(runToEnd<unknown>(work)).toBeFalsy();
+  }
+  expect(idempotency.has('last')).toBe(false);
+});
+
+it('messages and dead letters behind many removed ones are read in slices, delivered and shown', async () => {
+  const cluster = new RaftCluster(() =>
+    createMachine({ initial: 'a', states: { a: { on: { GO: 'b' } }, b: {} } }),
+  );
+  await cluster.run(50);
+  for (const { node } of cluster.hosts) {
+    const { items, tables } = node?.raftReplica?.state ?? expect.unreachable();
+    for (let number = 0; number < MANY; number += 1)
+      for (const index of ['waiting', 'dead-letters'])
+        items.set(`${index}/3/t/a/${timeField(0)}${number}`, undefined);
+    const sent = ['GO', 'UNKNOWN'].map((id) => ({ id, from: 't/b', to: 't/a', event: `{"type":"${id}"}` }));
+    tables.outbox.apply({ name: 't/b', timeMs: 0, sent }, 1);
+    const query = { to: 't/a', isDeadLetter: false, after: null, limit: 9, characters: 99 };
+    const read = tables.view(({ outbox }) => outbox.read(query));
+    expect(advance(read, 100).done).toBe(false);
+    expect(runToEnd(read)).toEqual(sent);
+  }
+  await cluster.run();
+
+  const answers = cluster.begin({ type: 'read_actor', actor: 't', id: 'a' });
+  await cluster.run(200);
+
+  expect(answers[0]?.outcome).toMatchObject({
+    view: expect.stringContaining('"value":"b"'),
+    deadLetters: expect.stringContaining('UNKNOWN'),
+  });
+});

@@ -241,6 +241,39 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
   });
 });
 
+describe.runIf(SOAK)('a member that has no room for a snapshot beside its old state', () => {
+  it.for(['more space', 'an empty directory'])('stops, and recovers with %s', async (remedy, { skip }) => {
+    const ids = ['n1', 'n2', 'n3'];
+    const cluster = await EmbeddedCluster.plan(ids);
+    const root = mountSmallDisk(cluster, 'n3', 128) ?? skip('this user may not mount a file system');
+    const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
+    const resize = (mib: number) => spawnSync('mount', ['-o', `remount,size=${mib}m`, root]).status;
+    const succeed = (id: string, method: string, path: string, body?: unknown) =>
+      expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
+    const writeAll = async (letter: string, compacted: readonly string[]) => {
+      for (let key = 0; key < 60; key += 1) await succeed('n1', 'PUT', `/kv/${key}`, letter.repeat(500_000));
+      for (const id of compacted) await succeed(id, 'POST', '/compact', {});
+    };
+    await Promise.all(ids.map(start));
+    await writeAll('a', ['n3']);
+    await cluster.stop('n3');
+    await writeAll('b', ['n1', 'n2']);
+    expect(resize(88)).toBe(0);
+
+    await start('n3');
+    await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/free some space.*empty directory/);
+    await cluster.stop('n3');
+    await succeed('n1', 'PUT', '/kv/meanwhile', 1);
+    if (remedy === 'more space') resize(256);
+    else rmSync(join(root, 'n3'), { recursive: true });
+    await start('n3');
+
+    await cluster.ready('n3');
+    expect((await ask(cluster.url('n3'), 'GET', '/kv?prefix=59')).text).toContain('b'.repeat(500_000));
+    expect(cluster.failure('n3')).toBe(null);
+  });
+});
+
 it('a node starts on a full disk without its ballast, too', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);
   const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');

@@ -2,6 +2,7 @@ import type { ActorChange, ActorRow, TextDelta } from '../../../machines/durable
 import { type JsonText, OMITTED } from '../../../machines/json.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../protocol/delta.ts';
 import { damaged } from '../../storage/storage-error.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import type { StateItems } from './state-items.ts';
 
 /**
@@ -125,8 +126,11 @@ export function trimBases(items: StateItems, name: string, texts: Texts, firstBa
   return { ...texts, firstBase };
 }
 
-export function deleteTexts(items: StateItems, name: string, texts: Texts): void {
-  trimBases(items, name, texts, texts.nextBase);
+export function* deleteTexts(items: StateItems, name: string, texts: Texts): Sliced {
+  for (let base = texts.firstBase; base < texts.nextBase; base += 1) {
+    items.set(baseName(name, base), undefined);
+    yield 1;
+  }
   if (texts.details !== null) items.set(DETAILS + name, undefined);
 }
 

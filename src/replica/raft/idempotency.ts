@@ -22,7 +22,7 @@ import type { Sliced } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { isDeletedSince } from './actor-tables.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
-import type { FrozenItems, StateItems } from './state-items.ts';
+import { type FrozenItems, hasItem, type StateItems, walk } from './state-items.ts';
 
 /** The idempotency records of one client. */
 type Client = {
@@ -77,14 +77,18 @@ export class IdempotencyRecords {
     this.#items = items;
   }
 
-  get isEmpty(): boolean {
-    return this.#changed.size === 0 && this.#items.page(REQUESTS, null, 1).length === 0;
+  *isEmpty(): Sliced<boolean> {
+    return this.#changed.size === 0 && !(yield* hasItem(this.#items, REQUESTS));
   }
 
-  /** The current minute of the expiry clock, and whether a sweep of expired records is in progress. */
-  get clock(): { readonly minute: number; readonly isSweeping: boolean } {
-    const minute = readMinute(this.#items);
-    return { minute, isSweeping: this.#listDue(minute, 1).length > 0 };
+  /** The current minute of the expiry clock. */
+  get minute(): number {
+    return readMinute(this.#items);
+  }
+
+  /** Whether expired records are left for `forget` to delete. */
+  *isSweeping(): Sliced<boolean> {
+    return (yield* this.#listDue(this.minute, 1)).length > 0;
   }
 
   /**
@@ -198,19 +202,23 @@ export class IdempotencyRecords {
    * records. The leader measures each minute with a timer instead of reading the wall clock, so a wrong wall clock or a
    * restart cannot expire a record early.
    */
-  forget(nextMinute: number, index: number): void {
+  *forget(nextMinute: number, index: number): Sliced {
+    this.flush();
+    yield* this.#items.isolate(this.#sweep(nextMinute, index));
+  }
+
+  *#sweep(nextMinute: number, index: number): Sliced {
     const items = this.#items;
     const minute = Math.max(nextMinute, readMinute(items));
     items.set(CLOCK, [index, minute] satisfies ClockItem);
-    this.flush();
-    const hasKeyed = hasKeyedMessage(items);
-    for (const [name, [sinceIndex, clientIds]] of this.#listDue(minute, SWEPT_CLIENTS)) {
+    const hasKeyed = yield* hasKeyedMessage(items);
+    for (const [name, [sinceIndex, clientIds]] of yield* this.#listDue(minute, SWEPT_CLIENTS)) {
       const group = name.slice(name.lastIndexOf('/') + 1);
       items.set(name, undefined);
       for (const clientId of clientIds) {
         const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS + clientId) ?? [];
         // A key lasts while a duplicate of its event is in the outbox.
-        if (lastMinute >= minute || (hasKeyed && hasKeyedMessage(items, clientId))) {
+        if (lastMinute >= minute || (hasKeyed && (yield* hasKeyedMessage(items, clientId)))) {
           addExpiry(items, expiryName(Math.max(lastMinute, minute), group), sinceIndex, clientId);
           continue;
         }
@@ -244,12 +252,14 @@ export class IdempotencyRecords {
   }
 
   /** Lists the due entries of the expiry index, until they have `clients` clients together. */
-  #listDue(minute: number, clients: number): readonly (readonly [name: string, entry: ExpiryItem])[] {
+  *#listDue(minute: number, clients: number): Sliced<(readonly [name: string, entry: ExpiryItem])[]> {
     const end = expiryName(minute, '');
     const due: (readonly [string, ExpiryItem])[] = [];
     let left = clients;
-    for (const [name, entry] of this.#items.scan<ExpiryItem>(EXPIRY)) {
+    for (const [name, entry] of walk<ExpiryItem>(this.#items, EXPIRY)) {
       if (name >= end || left <= 0) break;
+      yield 1;
+      if (entry === undefined) continue;
       due.push([name, entry]);
       left -= entry[1].length;
     }

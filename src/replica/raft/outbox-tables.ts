@@ -10,7 +10,7 @@ import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { sortable } from './key-registers.ts';
-import { type StateItems, walk } from './state-items.ts';
+import { hasItem, type ItemReader, type StateItems, takeExisting, walk } from './state-items.ts';
 
 /**
  * The key layout for the messages between actors in the replicated state. `order` is the revision of the message's
@@ -50,10 +50,7 @@ export class OutboxTables {
   }
 
   /** Applies a committed change to the outbox: deletes delivered messages, marks dead letters, adds new messages. */
-  apply(
-    { name, sent = [], taken = [], kept = [], isRefused, discarded }: ActorChange,
-    revision: number,
-  ): void {
+  apply({ sent = [], taken = [], kept = [], isRefused }: ActorChange, revision: number): void {
     for (const id of taken) this.#remove(id);
     for (const id of kept) {
       const item = this.#remove(id);
@@ -61,7 +58,6 @@ export class OutboxTables {
       const [sentAt, [position, message]] = item;
       this.#insert([sentAt, [position, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) }]]);
     }
-    if (discarded !== undefined) this.#discard(name, discarded);
     for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);
   }
 
@@ -81,29 +77,27 @@ export class OutboxTables {
     return mailboxes;
   }
 
-  /** Lazily lists all messages in the outbox, sorted by id, starting after the id `after`. */
-  *list(after: string | null): Iterable<OutboxMessage> {
-    for (const [, [, [, message]]] of this.#items.scan<MessageItem>(OUTBOX, after)) yield message;
-  }
-
   countsOf(to: string): MailboxCounts {
-    return decodeCounts(this.#items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
+    return readCounts(this.#items, to);
   }
 
-  /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
-  read({ to, isDeadLetter, after, limit, characters }: MessageQuery): readonly OutboxMessage[] {
-    const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
-    const prefix = prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to);
-    const page = this.#items.page<IndexItem>(prefix, previous ? orderOf(previous) : null, limit);
-    const messages: OutboxMessage[] = [];
-    let size = 0;
-    for (const [, [, id]] of page) {
-      if (size >= characters) break;
-      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX + id) as MessageItem;
-      messages.push(message);
-      size += message.event.length;
+  /** Removes the dead letters of a receiver, or all its messages. The caller must hide the writes until the end. */
+  *discard(to: string, which: NonNullable<ActorChange['discarded']>): Sliced {
+    const items = this.#items;
+    for (const index of which === 'all' ? [DEAD_LETTERS, WAITING] : [DEAD_LETTERS]) {
+      for (const [name, item] of walk<IndexItem>(items, prefixOf(index, to))) {
+        yield 2;
+        if (item === undefined) continue;
+        items.set(OUTBOX + item[1], undefined);
+        items.set(name, undefined);
+      }
     }
-    return messages;
+    for (const [name, item] of walk<IndexItem>(items, keyPrefixOf(to))) {
+      yield 2;
+      if (item !== undefined && items.get(OUTBOX + item[1]) === undefined) items.set(name, undefined);
+    }
+    const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
+    this.#putCounts({ to, waiting, characters, deadLetters: 0 });
   }
 
   #insert(item: MessageItem): void {
@@ -129,19 +123,6 @@ export class OutboxTables {
     if (key !== null) this.#items.set(keyPrefixOf(key.clientId) + message.id, entry);
   }
 
-  #discard(to: string, which: NonNullable<ActorChange['discarded']>): void {
-    for (const index of which === 'all' ? [DEAD_LETTERS, WAITING] : [DEAD_LETTERS]) {
-      for (const [name, [, id]] of [...this.#items.scan<IndexItem>(prefixOf(index, to))]) {
-        this.#items.set(OUTBOX + id, undefined);
-        this.#items.set(name, undefined);
-      }
-    }
-    for (const [name, [, id]] of [...this.#items.scan<IndexItem>(keyPrefixOf(to))])
-      if (this.#items.get(OUTBOX + id) === undefined) this.#items.set(name, undefined);
-    const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
-    this.#putCounts({ to, waiting, characters, deadLetters: 0 });
-  }
-
   #count({ to, event, isDeadLetter }: OutboxMessage, by: 1 | -1): void {
     const counts = { ...this.countsOf(to) };
     if (isDeadLetter) counts.deadLetters += by;
@@ -161,9 +142,49 @@ export class OutboxTables {
   }
 }
 
+/** Reads the outbox as of one moment, in slices. */
+export class OutboxView {
+  readonly #items: ItemReader;
+
+  constructor(items: ItemReader) {
+    this.#items = items;
+  }
+
+  countsOf(to: string): MailboxCounts {
+    return readCounts(this.#items, to);
+  }
+
+  /** Lists the messages after the id `after`, sorted by id. Null stands for a removed one, so the caller can pause. */
+  *list(after: string | null): Iterable<OutboxMessage | null> {
+    const from = after === null ? OUTBOX : `${OUTBOX}${after}\0`;
+    for (const [, item] of walk<MessageItem>(this.#items, OUTBOX, from)) yield item?.[1][1] ?? null;
+  }
+
+  /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
+  *read({ to, isDeadLetter, after, limit, characters }: MessageQuery): Sliced<readonly OutboxMessage[]> {
+    const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
+    const prefix = prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to);
+    const from = previous === undefined ? prefix : `${prefix}${orderOf(previous)}\0`;
+    const page = yield* takeExisting(walk<IndexItem>(this.#items, prefix, from), limit);
+    const messages: OutboxMessage[] = [];
+    let size = 0;
+    for (const [, [, id]] of page) {
+      if (size >= characters) break;
+      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX + id) as MessageItem;
+      messages.push(message);
+      size += message.event.length;
+    }
+    return messages;
+  }
+}
+
+function readCounts(items: ItemReader, to: string): MailboxCounts {
+  return decodeCounts(items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
+}
+
 /** Whether a message has this idempotency key, or any key. Such messages come from a backup of PostgreSQL. */
-export function hasKeyedMessage(items: StateItems, clientId?: string): boolean {
-  return items.page(clientId === undefined ? KEYED : keyPrefixOf(clientId), null, 1).length > 0;
+export function hasKeyedMessage(items: StateItems, clientId?: string): Sliced<boolean> {
+  return hasItem(items, clientId === undefined ? KEYED : keyPrefixOf(clientId));
 }
 
 /** A client id is the receiver, a line break and the key. So the receiver alone gives the prefix of all its keys. */

@@ -144,11 +144,6 @@ export class StateItems {
     return this.#scan(this.#listVisible(), this.#checkpoint, prefix, from);
   }
 
-  /** Returns the first `limit` items that `scan` would yield. */
-  page<T = Json>(prefix: string, after: string | null, limit: number): (readonly [name: string, value: T])[] {
-    return take(this.scan<T>(prefix, after), limit);
-  }
-
   /** Returns a point-in-time view of all items, which later writes do not affect. This takes constant time. */
   freeze(): FrozenItems {
     const layers = this.#listVisible().map((layer) => layer.clone());
@@ -348,6 +343,10 @@ export function* takeExisting<T>(
   return taken;
 }
 
+export function* hasItem(items: ItemReader, prefix: string): Sliced<boolean> {
+  return (yield* takeExisting(walk(items, prefix), 1)).length > 0;
+}
+
 /**
  * Reports whether the error signals corrupt data on disk. It checks the name instead of using
  * `instanceof StorageError`, because each bundle has its own copy of that class.
@@ -364,13 +363,6 @@ export function unlessDamaged<R>(read: () => R): R | null {
     if (isDamage(error)) return null;
     throw error;
   }
-}
-
-/** Returns the first `limit` values of an iterable. */
-function take<T>(values: Iterable<T>, limit: number): T[] {
-  const taken: T[] = [];
-  if (limit > 0) for (const value of values) if (taken.push(value) >= limit) break;
-  return taken;
 }
 
 function* scanLayer(layer: SortedMap<Change>, prefix: string, from: string): Iterable<ScannedItem> {

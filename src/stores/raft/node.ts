@@ -21,6 +21,7 @@ import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '.
 import { type ActorStep, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { Slicer } from '../../util/sliced.ts';
+import { advance, SLICE_COST, type Sliced } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { LeaseTimer } from './lease-timer.ts';
@@ -436,22 +437,28 @@ export class ClusterNode implements NodeCore {
    * Periodically expires idempotency records. Their age is measured by a replicated minute counter, which the leader
    * increments after each minute on its monotonic clock. A wall-clock jump therefore cannot expire records early.
    */
-  #expireRecords(delayMs = EXPIRY_MS): void {
-    const { timers, nowMs } = this.#ports;
-    const expire = () => {
+  #expireRecords(delayMs = EXPIRY_MS, check = this.#checkExpiry()): void {
+    this.#ports.timers.set('idempotency', delayMs, () => {
+      if (this.failure !== null) return;
       this.#expireRecords();
-      const { idempotency } = this.replica.state;
-      const { minute, isSweeping } = idempotency.clock;
-      if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
-      const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !idempotency.isEmpty;
-      if (this.status().role !== 'leader' || !(isDue || isSweeping)) return;
-      // The `expire_keys` request is small but can delete many records. Pass an inflated byte size for it, so that the
-      // deletions count towards the size threshold that triggers the next checkpoint.
-      const op = { type: 'expire_keys', minute: isDue ? minute + 1 : minute } as const;
-      this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
-        index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
-      );
-    };
-    timers.set('idempotency', delayMs, () => (this.failure === null ? unlessDamaged(expire) : undefined));
+      if (unlessDamaged(() => advance(check, SLICE_COST))?.done === false) this.#expireRecords(0, check);
+    });
+  }
+
+  *#checkExpiry(): Sliced {
+    const { nowMs } = this.#ports;
+    const { idempotency } = this.replica.state;
+    const { minute } = idempotency;
+    if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
+    if (this.status().role !== 'leader') return;
+    const isDue = nowMs() - this.#minute.sinceMs >= MINUTE_MS && !(yield* idempotency.isEmpty());
+    const isSweeping = yield* idempotency.isSweeping();
+    if (!isDue && !isSweeping) return;
+    // The `expire_keys` request is small but can delete many records. Pass an inflated byte size for it, so that the
+    // deletions count towards the size threshold that triggers the next checkpoint.
+    const op = { type: 'expire_keys', minute: isDue ? minute + 1 : minute } as const;
+    this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
+      index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
+    );
   }
 }

@@ -16,6 +16,7 @@ import { logNotice } from '../../server/running-node.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import { Prng } from '../../util/prng.ts';
+import { runToEnd } from '../../util/sliced.ts';
 import { PLAIN, SimulatedDrive } from '../simulator/drive.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
@@ -120,9 +121,9 @@ export class VirtualNode {
     // A leader counts the minutes of idempotency keys one by one, with a timer. The jump has skipped those.
     const skipped = Math.floor(this.#time.nowMs() / MINUTE_MS) - Math.floor(fromMs / MINUTE_MS);
     if (skipped === 0) return;
-    const minute = idempotency.clock.minute + skipped;
+    const minute = idempotency.minute + skipped;
     do await node.request({ type: 'expire_keys', minute }, 0);
-    while (node.failure === null && idempotency.clock.isSweeping);
+    while (node.failure === null && runToEnd(idempotency.isSweeping()));
   }
 
   /** Resolves when the node is idle and no promise runs, except those that have been silent for `waitMs` of real time. */

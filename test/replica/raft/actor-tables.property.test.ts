@@ -11,6 +11,7 @@ import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { backupPages } from '../../../src/replica/raft/backup.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { readChangedValue, type SnapshotReader } from '../../../src/runtime/ports.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { editText, textEdit } from '../../support/text-edits.ts';
 
@@ -71,7 +72,7 @@ class Node {
       ...(step && { step, emitted: '[]' as const }),
     };
     const logged = copy(encodeChange(this.tables.dropHeavyDeltas(change)));
-    return this.tables.apply(decodeChange(logged), ++this.index).row;
+    return runToEnd(this.tables.apply(decodeChange(logged), ++this.index)).row;
   }
 
   checkpoint(): void {
@@ -142,7 +143,7 @@ it('rows and histories are what the owner wrote, after restarts, snapshots and r
       for (const one of commands) {
         if (typeof one === 'string') node[one]();
         else if (!('writes' in one)) {
-          node.tables.apply({ name: one.actor, timeMs: 0, row: null }, ++node.index);
+          runToEnd(node.tables.apply({ name: one.actor, timeMs: 0, row: null }, ++node.index));
           rows.delete(one.actor);
           histories.delete(one.actor);
         } else {
@@ -184,7 +185,7 @@ it('rows and histories are what the owner wrote, after restarts, snapshots and r
         );
       }
       node.snapshot();
-      for (const name of NAMES) node.tables.apply({ name, timeMs: 0, row: null }, ++node.index);
+      for (const name of NAMES) runToEnd(node.tables.apply({ name, timeMs: 0, row: null }, ++node.index));
       expect(node.namesIn('').filter((name) => !name.startsWith('deleted/'))).toEqual([]);
     }),
     { numRuns: SOAK ? 100 * MORE : 30 },
@@ -237,9 +238,11 @@ it('a restored history goes on in blocks, and eight short steps make one item', 
       step: ['{}', rowOf('').view, '[]'],
     });
   for (let index = 3; index <= 17; index += 1)
-    tables.apply(
-      { name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: { cause: '{}', limit: 16 } },
-      index,
+    runToEnd(
+      tables.apply(
+        { name: 't/a', timeMs: 0, row: rowOf(''), emitted: '[]', step: { cause: '{}', limit: 16 } },
+        index,
+      ),
     );
   expect(Array.from(tables.history('t/a', 0).steps(), ({ index }) => index)).toEqual(
     Array.from({ length: 16 }, (_, i) => i + 2),

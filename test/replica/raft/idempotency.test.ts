@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { JsonText } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import {
   EXPIRY,
   IdempotencyRecords,
@@ -9,7 +10,6 @@ import {
   SWEPT_CLIENTS,
 } from '../../../src/replica/raft/idempotency.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
-import { OutboxTables } from '../../../src/replica/raft/outbox-tables.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
@@ -23,8 +23,8 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
   let index = 0;
   const advance = (minute: number) => {
     // A second leader may send the same minute.
-    do records.forget(minute, ++index);
-    while (records.clock.isSweeping || index % 2 === 0);
+    do runToEnd(records.forget(minute, ++index));
+    while (runToEnd(records.isSweeping()) || index % 2 === 0);
   };
   for (let i = 0; i <= 1.1 * SWEPT_CLIENTS; i += 1)
     records.record(once(`hour ${i}`), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
@@ -55,16 +55,16 @@ it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
   'a key outlasts a waiting duplicate, until %j',
   (end) => {
     const items = new StateItems();
-    const [records, outbox] = [new IdempotencyRecords(items), new OutboxTables(items)];
+    const [records, tables] = [new IdempotencyRecords(items), new ActorTables(items)];
     const keys = ['bill/b\npaid', 'bill/b\npai'].map(once);
     for (const key of keys) records.record(key, { index: 1, outcome: { type: 'write_ok' }, hash: 0 });
     const message = { id: 'm', from: 'sql/shop', to: 'bill/b', event: '{}', idempotencyKey: 'paid' };
-    outbox.load({ message, index: 0, place: 0 });
-    records.forget(100, 2);
+    tables.load({ message, index: 0, place: 0 });
+    runToEnd(records.forget(100, 2));
     expect(keys.filter((key) => records.find(key) !== null)).toEqual([keys[0]]);
-    expect(records.clock.isSweeping).toBe(false);
-    outbox.apply({ name: 'bill/b', timeMs: 0, ...end }, 3);
-    records.forget(101, 4);
+    expect(runToEnd(records.isSweeping())).toBe(false);
+    runToEnd(tables.apply({ name: 'bill/b', timeMs: 0, ...end }, 3));
+    runToEnd(records.forget(101, 4));
     expect(Array.from(items.scan(''), ([name]) => name)).toEqual(['minutes']);
   },
 );
@@ -102,7 +102,7 @@ it('the leader advances that clock once a minute, and a restart does not hasten 
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   });
   const cluster = new RaftCluster(() => counter);
-  const minute = () => cluster.leader.node?.raftReplica?.state.idempotency.clock.minute;
+  const minute = () => cluster.leader.node?.raftReplica?.state.idempotency.minute;
   await cluster.run();
   await cluster.send('a', 'ADD', once('k'));
   await cluster.send('b', 'ADD', once('k'));
