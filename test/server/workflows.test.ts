@@ -1,5 +1,6 @@
+import { AsyncResource, createHook } from 'node:async_hooks';
 import { EventEmitter } from 'node:events';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type AnyStateMachine,
   assign,
@@ -150,13 +151,7 @@ describe('events', () => {
     class Batch {
       rows = [1, 2];
     }
-    class Cursor extends Batch {
-      #position = 0;
-      advance() {
-        return ++this.#position;
-      }
-    }
-    const parts = [new Batch(), new Cursor(), Object.assign(new EventEmitter(), { rows: [1, 2] })];
+    const parts = [new Batch(), Object.assign(new EventEmitter(), { rows: [1, 2] })];
     const src = fromCallback(({ sendBack }) => {
       sendBack({ type: 'PARTS', parts });
       for (const { rows } of parts) rows.length = 0;
@@ -170,7 +165,103 @@ describe('events', () => {
     );
     await expect.poll(() => received[0], PATIENT).toStrictEqual(new Batch());
     expect(received[1]).toBe(parts[1]);
-    expect(received[2]).toBe(parts[2]);
+  });
+
+  class Hidden {
+    #rows = [1, 2];
+    clear() {
+      this.#rows = [];
+    }
+    toJSON() {
+      return this.#rows;
+    }
+  }
+  class Bound {
+    rows = [1, 2];
+    clear = () => this.rows.splice(0);
+  }
+  class Rows extends Array {}
+
+  it.each(Object.entries({ Hidden, Bound, Rows }))(
+    'an event with an instance of %s, which has no copy, is refused',
+    async (_, Batch) => {
+      const src = fromCallback(({ sendBack, receive }) =>
+        receive(({ get }: Any) => sendBack({ type: 'ROWS', batch: get() })),
+      );
+      const on = {
+        PASS: { actions: sendTo('echo', { type: 'ROWS', batch: new Batch() }) },
+        SHARE: { actions: sendTo('echo', { type: 'ROWS', get: () => new Batch() }) },
+      };
+      const { actor, reaches } = await serve(machine({ invoke: { id: 'echo', src }, on }));
+      const problem = `the event ROWS has an instance of ${Batch.name}`;
+      await expect(actor.send({ type: 'PASS' })).rejects.toThrow(problem);
+      await actor.send({ type: 'SHARE' });
+      await reaches({ status: 'error', error: expect.stringContaining(problem) });
+    },
+  );
+
+  it('a promise may return an instance with private fields, and it is emitted as it was', async () => {
+    const batch = new Hidden();
+    const actions = [emit({ type: 'ROWS', batch }), sendTo(({ self }) => self, { type: 'CLEAR' })];
+    const invoke = { src: fromPromise(async () => batch), onDone: { actions } };
+    const { actor, reaches } = await serve(
+      machine({ invoke, on: { CLEAR: { actions: () => batch.clear() } } }),
+    );
+    await reaches({ invocations: [] });
+    expect((await actor.history()).at(-1)?.emitted).toMatchObject([{ batch: [1, 2] }]);
+  });
+
+  it.each(['an action', 'each attempt'])(
+    'a stopped attempt sends nothing through a variable that %s sets',
+    async (setter) => {
+      let parent: Any;
+      const waiting: ((value?: unknown) => void)[] = [];
+      const src = fromPromise(async ({ input, signal }: Any) => {
+        const attempt = waiting.length;
+        const answer = () => parent.send({ type: 'ROWS', rows: [attempt] });
+        if (setter === 'each attempt') parent = input;
+        if (attempt === 0) signal.addEventListener('abort', answer);
+        await new Promise((resolve) => waiting.push(resolve));
+        answer();
+      });
+      const entry = ({ self }: Any) => {
+        parent = self;
+      };
+      // An executor process has such a hook. Node.js 24 does not report the running promise without one.
+      const hook = createHook({ init() {} }).enable();
+      onTestFinished(() => void hook.disable());
+      const { actor, reaches } = await serve(
+        machine({
+          entry,
+          invoke: { src, input: ({ self }: Any) => self },
+          on: { ROWS: { actions: collect } },
+        }),
+      );
+      await actor.pause();
+      await actor.resume();
+      await expect.poll(() => waiting.length, PATIENT).toBe(2);
+      for (const resume of waiting) resume();
+      await reaches({ invocations: [] });
+      expect((await actor.getSnapshot())?.context.got).toEqual([1]);
+    },
+  );
+
+  it('live work sends from the listener of a connection that a stopped attempt has opened', async () => {
+    const listeners: (() => void)[] = [];
+    let connection: AsyncResource | undefined;
+    const src = fromPromise(({ input }: Any) => {
+      const attempt = listeners.length;
+      connection ??= new AsyncResource('connection');
+      return new Promise(() => listeners.push(() => input.send({ type: 'ROWS', rows: [attempt] })));
+    });
+    const { actor, reaches } = await serve(
+      machine({ invoke: { src, input: ({ self }: Any) => self }, on: { ROWS: { actions: collect } } }),
+    );
+    await actor.pause();
+    await actor.resume();
+    await expect.poll(() => listeners.length, PATIENT).toBe(2);
+    for (const listener of listeners) connection?.runInAsyncScope(listener);
+    await reaches({ context: { got: [1] } });
   });
 
   it.each(['a timeout', 'a pause'])('an attempt sends nothing after %s', async (reason) => {

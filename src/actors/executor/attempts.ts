@@ -15,7 +15,7 @@ import type { InvocationUpdate } from '../step/result.ts';
 import { save } from '../step/save.ts';
 import { formatName, isCurrent } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
-import type { RunnerHost } from './ports.ts';
+import type { AsyncCaller, RunnerHost } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';
 import type { AttemptOrder, Report } from './protocol.ts';
 
@@ -124,7 +124,7 @@ export class Attempts {
       attempt.outcome ??= 'stopped';
       this.#host.timers.clear(`timeout ${id}`);
       try {
-        attempt.work?.stop();
+        this.#host.sandbox.asAttempt(attempt, () => attempt.work?.stop());
       } catch (error) {
         this.#complain(name, `fails to stop "${child.id}": ${describeError(error)}`);
       }
@@ -136,6 +136,24 @@ export class Attempts {
   mute(name: string, key: string): void {
     const attempt = this.#actors.get(name)?.running.get(key);
     if (attempt !== undefined) attempt.isMuted = true;
+  }
+
+  /**
+   * Reports whether the running code may send an event through a ref, which it may have found in a module's variable.
+   * It logs each refusal.
+   * @param name the actor whose step or attempt has made the ref
+   * @param holder that attempt, if it was one
+   */
+  admitEvent(name: string, event: AnyEventObject, holder?: Attempt): boolean {
+    const caller = this.#host.sandbox.findCaller();
+    if (caller === undefined || !isLateSender(caller, name, holder)) return true;
+    const { order } = caller.attempt as Attempt;
+    const advice = 'if a shared connection calls live code there, wrap that listener in AsyncResource.bind';
+    this.#complain(
+      name,
+      `ignores ${event?.type}, which was sent in the async context of an ended attempt of "${order.child.id}" of ${formatName(order.name)}; ${advice}`,
+    );
+    return false;
   }
 
   /** Stops all attempts, including those that are queued and have not started yet. */
@@ -188,6 +206,7 @@ export class Attempts {
         attempt.isMuted = true;
         return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
       }
+      if (!this.admitEvent(name, event, attempt)) return;
       // A callback actor may run for days, so each event that it sends starts a new trace.
       context.sendLater(
         sender,
@@ -220,7 +239,7 @@ export class Attempts {
       startLogic: () => {
         // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
         self.on('*', (event) => this.#reportProgress(attempt, event));
-        actor.refs.connect(live, self);
+        actor.refs.connect(live, self, (call) => this.#host.sandbox.asAttempt(attempt, call));
         if (source.isPromise) xstate.identify(self, child.key, child.key);
         return xstate.startWork(self, logic);
       },
@@ -299,8 +318,8 @@ export class Attempts {
     this.#host.enqueue(attempt.order.name, () => {
       if (attempt.outcome !== undefined) return;
       try {
-        if (attempt.traced === undefined) call();
-        else attempt.traced.run(call);
+        const { traced } = attempt;
+        this.#host.sandbox.asAttempt(attempt, traced === undefined ? call : () => traced.run(call));
       } catch (error) {
         this.#settle(attempt, { error });
       }
@@ -320,6 +339,20 @@ export class Attempts {
 /** Reports whether an attempt has timed out, was stopped, or has failed and is retried. */
 function isAbandoned(attempt: Attempt): boolean {
   return attempt.outcome !== undefined && !attempt.isFinal;
+}
+
+/**
+ * Reports whether an abandoned attempt is the sender of an event. Its async context alone does not show that: a shared
+ * connection that the attempt has opened calls the listeners of live work in that context too.
+ */
+function isLateSender(caller: AsyncCaller, name: string, holder: Attempt | undefined): boolean {
+  const attempt = caller.attempt as Attempt;
+  if (!isAbandoned(attempt)) return false;
+  const isOwnActor = attempt.order.name === name;
+  const isOwnCode = attempt.source.isPromise && caller.isContinuation;
+  if (holder === undefined || holder.outcome !== undefined) return isOwnActor || isOwnCode;
+  // A retry has put its own ref into the variable from which the earlier attempt reads.
+  return isOwnActor && isOwnCode && holder.order.child.id === attempt.order.child.id;
 }
 
 /** Builds the XState event that resolves or rejects an invoked child with the given result. */

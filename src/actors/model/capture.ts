@@ -19,6 +19,8 @@ type Contents = {
 export class Capture<T> {
   /** False if the value has an instance of an unregistered class, whose changes may not be undone. */
   readonly isComplete: boolean = true;
+  /** Set if the value has data that cannot be copied. It completes the sentence "the event …". */
+  readonly problem: string | undefined;
   readonly #value: T;
   readonly #contents = new Map<unknown, Contents>();
 
@@ -37,6 +39,7 @@ export class Capture<T> {
       this.#contents.set(object, contents);
       for (const part of contents.parts) if (isData(part)) objects.add(part);
     }
+    this.problem = this.isComplete ? undefined : this.#findProblem();
   }
 
   /** Returns the value as it was. Only the objects that have changed since, and those that hold them, are copies. */
@@ -59,6 +62,19 @@ export class Capture<T> {
     return copies.get(this.#value) as T;
   }
 
+  /** Errors are not searched: they often carry the client or the request that has failed. */
+  #findProblem(): string | undefined {
+    const values = new Set<unknown>([this.#value]);
+    for (const value of values) {
+      if (!isData(value) || isError(value) || isRejection(value)) continue;
+      const contents = this.#contents.get(value);
+      if (contents === undefined && !isHandle(value))
+        return `has an instance of ${value.constructor?.name}, whose state cannot be copied; use plain data, give the class encode and decode in meta.classes, or share the instance as a function that returns it`;
+      for (const part of contents?.parts ?? []) values.add(part);
+    }
+    return undefined;
+  }
+
   #listHolders(): ReadonlyMap<unknown, readonly [unknown, Contents][]> {
     const holders = new Map<unknown, [unknown, Contents][]>();
     for (const object of this.#contents.keys()) holders.set(object, []);
@@ -72,9 +88,15 @@ function isData(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !('sessionId' in value && 'getSnapshot' in value);
 }
 
-/** Reports whether an instance is only data in public fields. The copy of a handle, such as a socket, would not work. */
+/** Reports whether an instance is an emitter or an object of the platform, such as a socket. A copy would not work. */
+function isHandle(instance: object): boolean {
+  if ([Array, Map, Set, Date].some((container) => instance instanceof container)) return false;
+  return Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance;
+}
+
+/** Reports whether an instance is only data in public fields. */
 function isRecord(instance: object): boolean {
-  if (Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance) return false;
+  if (isHandle(instance)) return false;
   return (
     Object.getOwnPropertySymbols(instance).length === 0 &&
     Object.values(Object.getOwnPropertyDescriptors(instance)).every(

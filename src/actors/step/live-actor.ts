@@ -1,4 +1,6 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
+import type { JsonText } from '../../../machines/json.ts';
+import { richText } from '../../protocol/rich-json.ts';
 import { replaceObjects } from '../../util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
@@ -131,7 +133,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   timers: TimerRecord[] = [];
   /** The number of children spawned without an explicit id. Used to generate their ids. */
   spawned = 0;
-  readonly emitted: Capture<AnyEventObject>[] = [];
+  readonly emitted: JsonText[] = [];
   /** The events that this step has sent to other top-level actors. */
   readonly outgoing: (readonly [to: Address, event: Capture<AnyEventObject>])[] = [];
   readonly forCallbacks: (readonly [key: string, event: Capture<AnyEventObject>])[] = [];
@@ -343,8 +345,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
         ? undefined
         : { ...(record?.invocation ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
     this.children.set(child.sessionId, { actor: child, logic, record, invocation });
-    const forward = (event: AnyEventObject) =>
-      void this.forCallbacks.push([child.sessionId, this.#capture(event)]);
+    const forward = (event: AnyEventObject) => {
+      const captured = this.#capture(event);
+      if (captured.problem === undefined) this.forCallbacks.push([child.sessionId, captured]);
+      else this.#fault ??= new Unstorable(`the event ${event.type} ${captured.problem}`);
+    };
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
   }
 
@@ -556,9 +561,18 @@ export class LiveActor implements xstate.SystemHost, Refs {
       complete: () => note('complete'),
     });
     actor.on('*', (event) => {
-      if (actor === this.root) this.emitted.push(this.#capture(event));
+      if (actor === this.root) this.#recordEmitted(event);
       note('emit', event);
     });
+  }
+
+  #recordEmitted(event: AnyEventObject): void {
+    try {
+      this.emitted.push(richText(this.types.codec.cleanErrors(event, this)));
+    } catch (error) {
+      // XState would only report the error of a listener.
+      this.#fault ??= error as Error;
+    }
   }
 
   #capture(event: AnyEventObject): Capture<AnyEventObject> {
