@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/index.ts';
+import { type Cluster, connect } from '../../src/client/index.ts';
 import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
@@ -56,6 +56,40 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
       await expect(essay.send({ type: 'WRITE', text: 'x'.repeat(1000) })).rejects.toThrow(
         'more than 4000000 characters',
       );
+    },
+  );
+
+  it.runIf(SOAK)(
+    'the largest actors are copied through each node, without an election',
+    { timeout: 600_000 },
+    async () => {
+      const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
+      const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
+      const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000', ...place];
+      const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
+      const clients = nodes.urls.map((one) => connect([one], { deadlineMs: 60_000, timeoutMs: 60_000 }));
+      onTestFinished(() => {
+        for (const client of clients) client.close();
+        return nodes.end();
+      });
+      const read = async (path: string) => (await fetch(nodes.urls[0] + path)).text();
+      const readTerm = async () => /"term":\d+/.exec(await read('/status'))?.[0];
+      const term = await readTerm();
+      if (store === 'Raft') expect(term).toBeDefined();
+      for (const [at, cargo] of ['quotes', 'euros', 'dates', 'maps', 'bytes'].entries()) {
+        const client = clients[at % 3] as Cluster;
+        await client.actor('ship', cargo).create();
+        await client.actor('ship', `a${at}`).create(await client.actor('ship', cargo).export());
+        const body = await read(`/actors/ship/a${at}/export`);
+        const request = { method: 'PUT', body, headers: { 'idempotency-key': cargo } };
+        const put = async () =>
+          (await fetch(`${nodes.urls[(at + 1) % 3]}/actors/ship/b${at}`, request)).status;
+        // On a busy machine, a request of this size can time out.
+        await expect.poll(put, { ...PATIENCE, message: cargo }).toBe(201);
+        const original = await read(`/actors/ship/${cargo}/export`);
+        expect((await read(`/actors/ship/b${at}/export`)) === original, cargo).toBe(true);
+      }
+      expect(await readTerm()).toBe(term);
     },
   );
 });

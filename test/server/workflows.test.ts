@@ -1,5 +1,6 @@
 import { AsyncResource, createHook } from 'node:async_hooks';
 import { EventEmitter } from 'node:events';
+import { request } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type AnyStateMachine,
@@ -416,14 +417,49 @@ describe('exports', () => {
     await expect(client.actor('u', 'b').create(exported)).rejects.toThrow('c.snapshot.actorum.version');
   });
 
-  it('an export may be larger than an event or an input', async () => {
-    const text = 'x'.repeat(3_900_000);
-    const authorize: Authorize = ({ headers }) => !headers.denied;
-    const { actor, client, ask } = await serve(machine({ context: { text } }), { authorize });
-    const copy = await client.actor('t', 'copy').create(await actor.export());
-    expect(copy.context.text).toHaveLength(text.length);
-    expect((await ask('PUT', '/actors/t/b', { input: text })).status).toBe(413);
-    expect((await ask('PUT', '/actors/t/b', text, { denied: 'yes' })).status).toBe(403);
+  it('an export may be larger than an actor, and each copy runs its promises under its own keys', async () => {
+    const context = () => ({ texts: new Set(['x'.repeat(1_500_000)]) });
+    const keys: string[] = [];
+    const src = fromPromise(({ self }) => new Promise(() => keys.push(self.id)));
+    const child = machine({ id: 'child', context: () => ({ texts: new Set(['y'.repeat(900_000)]) }) });
+    const invoke = [{ src: child }, { src, onError: { actions: assign({ hasFailed: true }) } }];
+    const { actor, client, ask } = await serve(machine({ context, invoke }));
+    const exported: Any = await actor.export();
+    const copy = await client.actor('t', 'copy').create({ ...exported, promises: 'fail' });
+    expect(copy.context).toEqual({ ...context(), hasFailed: true });
+
+    const plain = (await ask('GET', '/actors/t/a/export')).body;
+    expect(JSON.stringify(plain).length).toBeGreaterThan(4 * 1024 * 1024);
+    expect(await ask('PUT', '/actors/t/b', plain)).toMatchObject({
+      status: 400,
+      body: { text: expect.stringContaining('this promise is open') },
+    });
+    const body = JSON.stringify({ ...plain, promises: 'restart' });
+    for (const id of ['b', 'b', 'c'])
+      expect((await ask('PUT', `/actors/t/${id}`, body, { 'idempotency-key': id })).status).toBe(201);
+    await expect.poll(() => new Set(keys).size, PATIENT).toBe(3);
+    expect((await client.actor('t', 'b').getSnapshot())?.invocations).toMatchObject([{ attempts: 1 }]);
+  });
+
+  it('a large body must be an import by an operator, and only a few are read at a time', async () => {
+    const input = 'x'.repeat(1_100_000);
+    let admitted = 0;
+    const authorize: Authorize = ({ headers }) => {
+      if (headers.slow) admitted += 1;
+      return !headers.denied;
+    };
+    const { ask, urls } = await serve(machine({}), { authorize });
+    const put = async (body: unknown, headers = {}) =>
+      (await ask('PUT', '/actors/t/b', body, headers)).status;
+    expect([await put({ input }), await put(input)]).toEqual([413, 400]);
+    const uploads = range(2).map(() =>
+      request(`${urls[0]}/actors/t/b`, { method: 'PUT', headers: { slow: 1 } }),
+    );
+    for (const upload of uploads) upload.on('error', () => {}).write(input);
+    await expect.poll(() => admitted, PATIENT).toBe(2);
+    expect([await put(input), await put(input, { denied: 'yes' }), await put({})]).toEqual([429, 403, 201]);
+    for (const upload of uploads) upload.destroy();
+    await expect.poll(() => put(input), PATIENT).toBe(400);
   });
 
   it('every value survives an export through the client, rich JSON and plain JSON, unless it is edited', async () => {

@@ -53,3 +53,22 @@ export const essay = createMachine({
   context: () => ({ begunAt: new Date(0), text: '' }),
   on: { WRITE: { actions: assign({ text: ({ context, event }) => context.text + event.text }) } },
 });
+
+const range = (length: number) => [...Array(length).keys()];
+/** Each of these nearly fills the row of an actor. */
+const CARGO = {
+  quotes: () => '"'.repeat(990_000),
+  euros: () => new Set(['€'.repeat(3_990_000)]),
+  dates: () => range(50_000).map((time) => new Date(time)),
+  maps: () => range(40_000).map((at) => new Map([[at, at]])),
+  bytes: () => new Uint8Array(2_950_000).fill(200),
+};
+type Cargo = keyof typeof CARGO;
+
+const hold = createMachine({ context: ({ input }) => ({ cargo: CARGO[input as Cargo]() }) });
+
+/** Its id names its cargo. A child stores values more compactly than the root, so its export grows the most. */
+export const ship = createMachine({
+  id: 'ship',
+  invoke: { src: hold, input: ({ event }) => event.input.id },
+});

@@ -86,7 +86,9 @@ function readPath(root: unknown, path: Path): unknown {
 
 function hashJson(value: unknown): number {
   if (value === undefined) return 0;
+  const text = plainText(value);
+  if (!text.includes('"Buffer"')) return hash(0, canonical(JSON.parse(text)));
   // The client turns a `Buffer` into a `Uint8Array`, whose JSON has another form.
-  const json = JSON.parse(plainText(value), (_, one) => (one?.type === 'Buffer' ? { ...one.data } : one));
+  const json = JSON.parse(text, (_, one) => (one?.type === 'Buffer' ? { ...one.data } : one));
   return hash(0, canonical(json));
 }

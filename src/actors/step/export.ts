@@ -14,15 +14,23 @@ type Fields = { [name: string]: unknown };
 type Place = string | number;
 type Family = { readonly listed: [slot: string, Actor][]; readonly unlisted: Actor[] };
 
+/** The maximum size of an import. */
+export const MAX_IMPORT_BYTES = 128 * 1024 * 1024;
+/** An import may add the field `promises` to an export. */
+const MAX_EXPORT_BYTES = MAX_IMPORT_BYTES - 1024;
+
 /**
  * Returns a stored actor as the JSON of an `ExportedActor`, after its migrations. It uses up `live`. What XState's format
  * lacks is in fields named `actorum`, which XState ignores.
- * @throws Error if the current code cannot read the actor
+ * @throws Error if the current code cannot read the actor, or if the export would be too large to import
  */
 export function exportActor(live: LiveActor, row: ActorRow): JsonText {
   try {
     load(live, row);
-    return new Exporter(live).write();
+    const text = new Exporter(live).write();
+    if (3 * text.length <= MAX_EXPORT_BYTES || new TextEncoder().encode(text).length <= MAX_EXPORT_BYTES)
+      return text;
+    throw new Error(`its export has more than ${MAX_EXPORT_BYTES} bytes; move it with a backup`);
   } finally {
     live.phase = 'discarded';
   }

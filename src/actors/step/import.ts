@@ -9,7 +9,8 @@ import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { applyExactValues, EXACT_VALUES } from './exact-values.ts';
 import type { LiveActor } from './live-actor.ts';
-import { checkValue, enter } from './restore.ts';
+import { checkValue, enter, restore } from './restore.ts';
+import { save } from './save.ts';
 
 /**
  * This file builds an actor from XState's persisted snapshot (see `ImportedActor`). XState's own restore is too lenient
@@ -82,7 +83,7 @@ const REF = v.object({
 const GENERATED_ID = /^x:(\d{1,15})$/;
 
 /** A part of a snapshot does not fit the machine. */
-class Misfit extends Unstorable {
+export class Misfit extends Unstorable {
   readonly issue: Issue;
 
   constructor(path: Path, message: string) {
@@ -91,9 +92,21 @@ class Misfit extends Unstorable {
   }
 }
 
-/** Gives a new in-memory actor the state in `body`. No action runs, unless the caller lets open promises fail. */
-export function importActor(live: LiveActor, body: unknown): void {
-  const failing = live.runAs('runtime', () => new Importer(live).build(body));
+/** Begins the `state` of an import that `packImport` has converted. No text of the codec begins with it. */
+const PACKED = 'row\n';
+
+export function isPacked(state: string): boolean {
+  return state.startsWith(PACKED);
+}
+
+/**
+ * Gives a new in-memory actor an imported state. No action runs, unless the caller lets open promises fail.
+ * @param state an encoded `ImportedActor`, or the result of `packImport`
+ */
+export function importActor(live: LiveActor, state: string): void {
+  const failing = live.runAs('runtime', () =>
+    isPacked(state) ? unpackImport(live, state) : new Importer(live).build(live.types.codec.decode(state)),
+  );
   for (const promise of failing) {
     const error = new Error(`the promise "${promise.id}" was open when its actor was imported`);
     const event = { type: xstate.REJECTED, data: Object.assign(error, { name: 'ImportError' }) };
@@ -101,17 +114,42 @@ export function importActor(live: LiveActor, body: unknown): void {
   }
 }
 
-/** Returns the first part of `body` that does not fit the machine, or null. It uses up `live`, and runs no action. */
-export function checkImport(live: LiveActor, body: unknown): Issue | null {
+/**
+ * Checks an `ImportedActor`. It uses up `live`, and runs no action.
+ * @throws Misfit for the first part that does not fit the machine
+ */
+export function checkImport(live: LiveActor, body: unknown): void {
   try {
     new Importer(live).build(body);
-    return null;
-  } catch (error) {
-    if (error instanceof Misfit) return error.issue;
-    throw error;
   } finally {
     live.phase = 'discarded';
   }
+}
+
+/**
+ * Like `checkImport`, but returns the actor as a row. A snapshot can be many times as long as its row, and only the row
+ * is sure to fit in a message between nodes. The keys of timers and children come from the token of `live`.
+ * @throws Unstorable if the actor is too large
+ */
+export function packImport(live: LiveActor, body: unknown): string {
+  try {
+    const failing = new Importer(live).build(body).map(({ sessionId }) => sessionId);
+    const { view, details, ...rest } = save(live);
+    // Within JSON, the two long texts would be escaped once more.
+    return PACKED + [JSON.stringify({ failing, rest }), view, details].join('\n');
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** Loads the result of `packImport`, and returns the open promises that must fail. */
+function unpackImport(live: LiveActor, state: string): readonly Actor[] {
+  const [head = '', view, ...details] = state.slice(PACKED.length).split('\n');
+  const { failing, rest } = JSON.parse(head);
+  if (restore(live, { ...rest, view, details: details.join('\n') }).hasChanged)
+    throw new Unstorable('the node that has read the snapshot runs other code; import it after the deploy');
+  live.restartInvocations(0);
+  return failing.map((key: string) => live.findActor(key));
 }
 
 /** The root or a descendant, with its persisted snapshot and the path of that in the request. */

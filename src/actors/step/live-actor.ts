@@ -353,6 +353,21 @@ export class LiveActor implements xstate.SystemHost, Refs {
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
   }
 
+  /**
+   * Prepares the open invocations of a suspended, paused or imported actor to run under their idempotency keys.
+   * @param starts the amount to add to each attempt counter
+   */
+  restartInvocations(starts: 0 | 1): void {
+    const { epoch, traceparent } = this.#context;
+    for (const { key, invocation } of this.stored?.index.all ?? []) if (invocation) this.loadChild(key);
+    for (const child of this.children.values()) {
+      if (child.invocation === undefined) continue;
+      const { kind, sinceMs } = child.invocation;
+      const attempts = (child.record?.invocation?.attempts ?? 0) + starts;
+      child.invocation = { kind, sinceMs, epoch, attempts, traceparent };
+    }
+  }
+
   /** Registers a finished child without its logic. It will never run again, and only preserves its snapshot. */
   adoptUnread(child: Actor, snapshot: xstate.Snapshot, { version, history, order }: MachineRecord): void {
     const record = this.stored?.index.get(child.sessionId);

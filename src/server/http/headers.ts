@@ -3,9 +3,9 @@ import type { Json } from '../../../machines/json.ts';
 import { escapeKey } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import { malformed } from '../../actors/model/errors.ts';
 import { isLeaseId } from '../../protocol/key-shapes.ts';
-import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
 
 /** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
 
@@ -56,17 +56,7 @@ export function checkKey(key: string, name: 'key' | 'id'): string {
 
 /** Parses the JSON body. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
 export function parseJsonBody({ body }: FastifyRequest): Json {
-  if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
-  if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
-  let value: unknown;
-  try {
-    value = JSON.parse(body);
-  } catch (error) {
-    throw malformed(`the body is not JSON: ${(error as Error).message}`);
-  }
-  const fault = findJsonFault(body, value, 'the body');
-  if (fault !== null) throw malformed(fault);
-  return value as Json;
+  return parseBody(body);
 }
 
 /**

@@ -1,4 +1,10 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
+import type {
+  FastifyInstance,
+  FastifyReply,
+  FastifyRequest,
+  onRequestHookHandler,
+  preParsingHookHandler,
+} from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
@@ -79,7 +85,8 @@ export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 export type Handler = (request: FastifyRequest, reply: FastifyReply) => unknown;
 
 export type Handlers = { readonly [method in Method]?: Handler };
-type BodyLimits = { readonly [method in Method]?: number };
+export type BodyLimit = { readonly bodyLimit: number; readonly preParsing?: preParsingHookHandler };
+type BodyLimits = { readonly [method in Method]?: BodyLimit };
 type NeededRights = { readonly [method in Method]?: Rights | null };
 
 /** Maps admin routes to the `action` that is passed to the `authorize` hook. Unlisted routes use `operate`. */
@@ -144,12 +151,11 @@ function add(
   const methods = Object.keys(handlers) as Method[];
   for (const method of methods) {
     const needed = rights?.[method] === undefined ? (method === 'GET' ? 'read' : 'write') : rights[method];
-    const bodyLimit = bodyLimits?.[method];
     app.route({
       method,
       url,
       handler: handlers[method] as Handler,
-      ...(bodyLimit === undefined ? {} : { bodyLimit }),
+      ...bodyLimits?.[method],
       ...(needed === null ? {} : { onRequest: check(needed) }),
     });
   }

@@ -3,6 +3,7 @@ import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.
 import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
+import type { Returned } from '../../actors/executor/protocol.ts';
 import type { Valid } from '../../actors/executor/validation.ts';
 import { type ActorType, findRouteProblem, knowsEvent } from '../../actors/model/actor-types.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
@@ -10,12 +11,15 @@ import { nameOf } from '../../actors/model/record.ts';
 import type { Issue } from '../../actors/model/schemas.ts';
 import { buildUnknownEventError } from '../../actors/owner/reads.ts';
 import { traceRequest } from '../../actors/step/actor-monitor.ts';
+import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
+import { randomId } from '../../host/entropy.ts';
 import { isFields } from '../../protocol/values.ts';
 import { hash } from '../../util/hash.ts';
 import type { Question } from '../http/authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from '../http/disclosure.ts';
 import { callExecutor } from '../http/executor-calls.ts';
 import { checkKey, scopeNumberedKey } from '../http/headers.ts';
+import { LIMITS } from '../http/limits.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 
 /**
@@ -24,8 +28,6 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
 
 /** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
-/** The same for an import. It exceeds `MAX_ROW_LENGTH`, and still fits in one message between nodes. */
-export const MAX_IMPORT_LENGTH = 4 * 1024 * 1024;
 /** An error response lists at most this many schema violations. */
 const MAX_ISSUES = 20;
 /** Marks an actor ref in a snapshot. In other JSON it is only data, until the actor is exported and imported. */
@@ -33,7 +35,10 @@ const REF_FIELD = /"xstate\$\$type\\*"/;
 
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'idempotencyKey'> &
-  ActorRequest<unknown>;
+  (ActorRequest<unknown> | UnparsedImport);
+
+/** An import whose body is so long that parsing it would delay the node's heartbeats. */
+type UnparsedImport = { readonly type: 'import'; readonly body: string; readonly format: 'json' | 'rich' };
 
 /**
  * Validates, authorizes and executes a write request for one actor.
@@ -67,28 +72,35 @@ export async function callActor(
   if (ask !== null && (call.type === 'import' || REF_FIELD.test(text ?? '')))
     await ask({ action: 'operate' });
   if (call.type === 'send') checkRoute(type, call.event as AnyEventObject);
-  if (call.type === 'import') await admitImport(caller, call, text as string);
+  const packed = call.type === 'import' ? await admitImport(caller, call, text) : null;
   if (ask !== null && call.idempotencyKey !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), call.idempotencyKey);
     call = { ...call, idempotencyKey: key };
   }
   if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
-  const op =
-    call.type === 'send'
-      ? withConditions(
-          { type: 'send', actor: call.actor, id: call.id, event: text as string } as const,
-          call.ifIndex ?? null,
-          call.idempotencyKey ?? null,
-        )
-      : ((text === null ? call : { ...call, [field]: text }) as ActorOperation);
-  if (call.idempotencyKey !== undefined && (parsed !== null || isPlainKey(call.idempotencyKey)))
-    Object.assign(op, { payloadHash: hashPayload(encoded ?? '') });
+  const op = buildOperation(call, field, packed?.state ?? text);
+  if (
+    call.idempotencyKey !== undefined &&
+    (parsed !== null || packed !== null || isPlainKey(call.idempotencyKey))
+  )
+    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayload(encoded ?? '') });
   const read = new Permission(caller, 'read', type, call.id);
-  const { outcome, index } = await submit(caller, op, text?.length ?? 0).catch(async (error) => {
-    throw await showRefusal(read, error);
-  });
+  const { outcome, index } = await submit(caller, op, (packed?.state ?? text)?.length ?? 0).catch(
+    async (error) => {
+      throw await showRefusal(read, error);
+    },
+  );
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
+}
+
+/** @param text the encoded value of the call's `field`, if it has one */
+function buildOperation(call: ActorCall, field: string, text: string | null): ActorOperation {
+  const { type, actor, id, ifIndex = null, idempotencyKey = null } = call;
+  if (text === null) return call as ActorOperation;
+  if (type === 'send') return withConditions({ type, actor, id, event: text }, ifIndex, idempotencyKey);
+  if (type === 'import') return withConditions({ type, actor, id, state: text }, ifIndex, idempotencyKey);
+  return { ...call, [field]: text } as ActorOperation;
 }
 
 /** Runs an operation on the store. All but events and plain creations go to the audit log. @throws HttpError */
@@ -126,13 +138,36 @@ function hashPayload(text: string): number {
   return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
 }
 
-/** @throws HttpError 401 or 403 if the caller may not create the actor, and 400 if the snapshot does not fit */
-async function admitImport({ actors, ask }: Caller, { actor, id }: ActorCall, text: string): Promise<void> {
+/**
+ * Checks an import in the executor. A short one is then sent as it is, so that the history can show it.
+ * @param encoded the encoded state, or null for an `UnparsedImport`
+ * @returns the payload that replaces a long one, and otherwise null
+ * @throws HttpError 401 or 403 if the caller may not create the actor, and 400 if the snapshot does not fit
+ */
+async function admitImport({ actors: { executor }, ask }: Caller, call: ActorCall, encoded: string | null) {
+  const { actor, id } = call;
   await ask?.(buildQuestion({ type: 'create', actor, id }, null));
-  const returned = await callExecutor(actors.executor, 'checkImport', { name: nameOf(actor, id), text });
-  const issue =
-    returned.failure === undefined ? returned.value : { path: ['snapshot'], message: returned.failure };
-  if (issue === null) return;
+  const name = nameOf(actor, id);
+  if (encoded !== null && encoded.length <= MAX_EVENT_LENGTH) {
+    requireFit(await callExecutor(executor, 'checkImport', { name, text: encoded }));
+    return null;
+  }
+  const { body: text, format } =
+    'body' in call ? call : ({ body: encoded as string, format: 'encoded' } as const);
+  const token = randomId();
+  const packed = requireFit(await callExecutor(executor, 'packImport', { name, text, format, token }));
+  if (packed !== null) return packed;
+  const problem = `the body is too large; without a snapshot, the limit is ${LIMITS.bodyBytes} bytes`;
+  throw new HttpError(413, ERROR.malformedRequest, problem);
+}
+
+function requireFit<T>(returned: Returned<{ readonly result: T } | { readonly issue: Issue }>): T {
+  const checked =
+    returned.failure === undefined
+      ? returned.value
+      : { issue: { path: ['snapshot'], message: returned.failure } };
+  if ('result' in checked) return checked.result;
+  const { issue } = checked;
   const problem = `${issue.path.join('.')}: ${issue.message}`.slice(0, 2000);
   throw new HttpError(400, ERROR.malformedRequest, problem, {}, { path: issue.path, issues: [issue] });
 }
@@ -354,7 +389,7 @@ function encodeField(actors: ActorService, call: ActorCall, field: string): stri
   } catch (error) {
     throw malformed((error as Error).message);
   }
-  return checkLength(text, field, call.type === 'import' ? MAX_IMPORT_LENGTH : MAX_EVENT_LENGTH);
+  return checkLength(text, field, call.type === 'import' ? MAX_IMPORT_BYTES : MAX_EVENT_LENGTH);
 }
 
 function checkLength(text: string, field: string, limit = MAX_EVENT_LENGTH): string {

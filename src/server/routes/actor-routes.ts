@@ -4,13 +4,15 @@ import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/r
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
+import { reviveBody } from '../../actors/model/bodies.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
+import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
 import { formatHistoryItem } from '../../actors/step/history.ts';
 import { isCurrent } from '../../actors/step/step.ts';
 import { wallMs } from '../../host/clock.ts';
 import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../protocol/actor-lists.ts';
-import { RICH_JSON, revive } from '../../protocol/rich-json.ts';
+import { RICH_JSON } from '../../protocol/rich-json.ts';
 import { isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { Cursors } from '../http/cursors.ts';
@@ -25,6 +27,7 @@ import {
   parseQuery,
   wantsEvents,
 } from '../http/headers.ts';
+import { allowLargeBodies } from '../http/large-bodies.ts';
 import { LIMITS } from '../http/limits.ts';
 import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
 import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
@@ -35,7 +38,6 @@ import {
   callActor,
   checkState,
   checkStatus,
-  MAX_IMPORT_LENGTH,
   readActor,
   readExport,
   requireType,
@@ -94,9 +96,15 @@ export function addActorRoutes(routes: RouteContext): void {
     },
     PUT: async (request, reply) => {
       const target = parseTarget(request);
-      // Only an import can be this long, so no other client gets to occupy the node with parsing it.
-      if (String(request.body).length > LIMITS.bodyBytes)
-        await routes.bindHook(request)?.({ action: 'operate' });
+      if (typeof request.body === 'string' && request.body.length > LIMITS.bodyBytes) {
+        const format = isRich(request) ? 'rich' : 'json';
+        return change(
+          buildCaller(request),
+          { type: 'import', ...target, body: request.body, format },
+          request,
+          reply,
+        );
+      }
       const body = parseRichBody(request);
       if (isFields(body) && 'snapshot' in body)
         return change(buildCaller(request), { type: 'import', ...target, state: body }, request, reply);
@@ -107,7 +115,10 @@ export function addActorRoutes(routes: RouteContext): void {
     DELETE: (request, reply) =>
       change(buildCaller(request), { type: 'remove', ...parseTarget(request) }, request, reply),
   };
-  addClientResource(routes, `${PREFIX}:type/*`, forOneActor, {}, { PUT: MAX_IMPORT_LENGTH });
+  const forImports = allowLargeBodies(MAX_IMPORT_BYTES, (request) =>
+    routes.bindHook(request)?.({ action: 'operate' }),
+  );
+  addClientResource(routes, `${PREFIX}:type/*`, forOneActor, {}, { PUT: forImports });
   addClientResource(routes, `${PREFIX}:type`, {
     GET: (request, reply) => list(routes, buildCaller(request), request, reply),
     POST: (request) => repairAll(buildCaller(request), request),
@@ -127,7 +138,7 @@ export function addActorRoutes(routes: RouteContext): void {
       },
     },
     { POST: 'read' },
-    { POST: WATCH_BODY_BYTES },
+    { POST: { bodyLimit: WATCH_BODY_BYTES } },
   );
   addResource(routes, '/outbox', {
     GET: async (request, reply) => {
@@ -145,17 +156,11 @@ export function addActorRoutes(routes: RouteContext): void {
  */
 function parseRichBody(request: FastifyRequest): unknown {
   const body = parseJsonBody(request);
-  if (!request.headers['content-type']?.startsWith(RICH_JSON)) return body;
-  // An export has its rich values a second time, and the executor restores those that are skipped here.
-  const isExport = request.method === 'PUT' && Object(body).snapshot?.actorum?.values !== undefined;
-  return revive(body, (entry) => {
-    if (isExport) return;
-    const limits =
-      'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
-    throw malformed(
-      `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
-    );
-  });
+  return isRich(request) ? reviveBody(body, request.method === 'PUT') : body;
+}
+
+function isRich({ headers }: FastifyRequest): boolean {
+  return headers['content-type']?.startsWith(RICH_JSON) === true;
 }
 
 function readType(request: FastifyRequest): string {

@@ -97,7 +97,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
       },
     },
     { POST: 'admin' },
-    { POST: MAX_PART_BYTES },
+    { POST: { bodyLimit: MAX_PART_BYTES } },
   );
 }
 

@@ -6,6 +6,7 @@ import { withoutTypes } from '../../../machines/json.ts';
 import { type ActorType, knowsEvent } from '../../../src/actors/model/actor-types.ts';
 import { machineOf, saveHistory } from '../../../src/actors/model/xstate-internals.ts';
 import { exportActor } from '../../../src/actors/step/export.ts';
+import { packImport } from '../../../src/actors/step/import.ts';
 import { LiveActor } from '../../../src/actors/step/live-actor.ts';
 import { load } from '../../../src/actors/step/restore.ts';
 import { revive } from '../../../src/protocol/rich-json.ts';
@@ -222,11 +223,19 @@ class Comparison {
       await this.#sendLate();
     },
     'export and import': async () => {
-      const text = exportActor(...this.#open());
+      const [live, row] = this.#open();
+      const text = exportActor(live, row);
       const exported = revive(JSON.parse(this.#faults.chance(0.5) ? text : withoutTypes(text)));
       await this.#ask('remove');
       this.#name += '+';
-      const state = this.#owner.types.codec.encode({ ...exported, promises: 'restart' }, String);
+      const { types } = this.#owner;
+      const body = { ...exported, promises: 'restart' };
+      const context = { ...STILL, token: `import${this.#name.length}` };
+      // Every other import takes the way of a large one.
+      const state =
+        text.length % 2 === 0
+          ? types.codec.encode(body, String)
+          : packImport(new LiveActor(types, live.type, this.#name, context), body);
       this.#expect((await this.#owner.ask(this.#name, { type: 'import', state })).text).toBeUndefined();
     },
   };
