@@ -10,7 +10,7 @@ export function freshSeed(): number {
  */
 const ID_LENGTH = 10;
 
-/** A random name for one incarnation of a node. */
+/** A random name for one incarnation of a node, or for one import. */
 export function randomId(): string {
   let name = '';
   while (name.length < ID_LENGTH) {

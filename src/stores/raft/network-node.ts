@@ -26,8 +26,8 @@ import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
 import { Auditor, isOutvoted } from './auditor.ts';
+import { Bootstrap } from './bootstrap.ts';
 import { type Compaction, Compactor } from './compaction.ts';
-import { Founding } from './founding.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { CLIENT, ClusterNode, type ClusterPorts } from './node.ts';
@@ -88,7 +88,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #health: HealthMonitor;
   readonly #gate: GrowthGate;
   readonly #auditor: Auditor;
-  readonly #founding: Founding;
+  readonly #bootstrap: Bootstrap;
   readonly #compactor: Compactor | null;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
@@ -152,7 +152,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       fullestDisk: () => (this.failure === null ? this.#health.fullestDisk() : null),
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
     });
-    this.#founding = new Founding(this.replica, this.#health, isManualInit);
+    this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
     this.#compactor = space && disk && new Compactor(this.replica, space, disk);
     listen(streams.applied, ({ entries }) => {
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
@@ -239,7 +239,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   init(): Promise<boolean> {
-    return this.#founding.init();
+    return this.#bootstrap.init();
   }
 
   async compact(): Promise<Compaction> {
@@ -276,7 +276,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
     const messages = this.#wire.decode(this.#health.takeReports(this.progress.take(lines), from), from);
-    if (messages.length > 0 && this.failure === null) this.deliver(this.#founding.admit(messages));
+    if (messages.length > 0 && this.failure === null) this.deliver(this.#bootstrap.admit(messages));
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {

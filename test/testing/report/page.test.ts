@@ -227,7 +227,7 @@ describe('faults', () => {
 });
 
 describe('leaderships', () => {
-  it('end with the next one, and with a fault of the leader', () => {
+  it('a leadership ends with the next one, or with a fault of its leader', () => {
     const faults = [band('kill', 40, 50, ['n2'])];
     const leaderships = [
       { timeMs: 10, node: 'n1', term: 1 },

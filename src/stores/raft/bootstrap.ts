@@ -14,7 +14,7 @@ const POLL_MS = 50;
  * a node cannot tell a first start from a lost data directory. To block elections, this class drops the responses to
  * the node's pre-votes, which Raft treats as lost messages.
  */
-export class Founding {
+export class Bootstrap {
   readonly #replica: RaftReplica;
   readonly #health: HealthMonitor;
   /** The monotonic time until which this node may bootstrap a cluster. */
