@@ -172,8 +172,8 @@ describe('the package, installed into an empty project,', () => {
     expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/actors.md']));
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(own, page), 'utf8').matchAll(/(?:\]\(|(?:src|srcset|href)=")([^)\s"#:]+)[)"#]/g)]
-        // The README links its guarantees to tests, which only the repository has.
-        .filter(([, link = '']) => !link.startsWith('test/'))
+        // The guarantees link to tests, which only the repository has.
+        .filter(([, link = '']) => !(page === 'docs/guarantees.md' && link.startsWith('../test/')))
         .filter(([, link = '']) => !existsSync(join(own, dirname(page), link)))
         .map(([, link]) => `${page}: ${link}`),
     );

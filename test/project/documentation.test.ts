@@ -104,6 +104,12 @@ it('lists every guide in the table of contents, from which the site builds its s
   expect(guides.filter((page) => !listed.includes(page))).toEqual([]);
 });
 
+it('links each guarantee to a test', () => {
+  const [, ...guarantees] = readFileSync(join(ROOT, 'docs/guarantees.md'), 'utf8').split(/^\*\*/m);
+  expect(guarantees.length).toBeGreaterThan(0);
+  for (const guarantee of guarantees) expect(guarantee).toMatch(/\(\.\.\/test\/\S+\.test\.ts\)/);
+});
+
 afterEach(() => vi.restoreAllMocks());
 
 it.each(Object.keys(COMMANDS))('the help of %s gives commands that work as typed', async (name) => {

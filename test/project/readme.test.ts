@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -23,13 +23,14 @@ const COPIED = [
   'dist',
 ];
 
-/** The lines of the shell blocks, and the commands in the table of subjects. */
-const COMMANDS = [...README.matchAll(/^```sh\n([\s\S]*?)^```$|\| `(npx [^`]+)`/gm)].flatMap(
-  ([, block, cell]) => (block ?? (cell as string)).trim().split('\n'),
-);
+const listBlocks = (language: string) =>
+  [...README.matchAll(/^```(\w+)\n(.*?)\n```$/gms)]
+    .filter(([, name]) => name === language)
+    .map(([, , block = '']) => block);
 
-/** The code blocks that begin with the name of a file for the reader to save. */
-const FILES = [...README.matchAll(/^```[jt]s\n\/\/ (\S+)\n([\s\S]*?)^```$/gm)];
+const COMMANDS = listBlocks('sh')
+  .flatMap((block) => block.split('\n'))
+  .filter((line) => !line.startsWith('#'));
 
 /** What a command must print, by a part of the command. The others only have to succeed. */
 const VERDICTS = {
@@ -43,7 +44,7 @@ const VERDICTS = {
   'check raft': 'all properties hold',
   'etcdctl lock': 'one at a time',
   '/kv/greeting': '"index"',
-  'node hold.mjs': 'held',
+  '/actors/order': 'charging',
 };
 
 describe('the commands of the README', () => {
@@ -59,13 +60,6 @@ describe('the commands of the README', () => {
     symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'));
     // The bundle is copied last, so it is newer than its sources and is not built again.
     for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
-    for (const [, name = '', code = ''] of FILES) {
-      // A busy machine may need longer than the client's default deadline.
-      writeFileSync(
-        join(clone, name),
-        code.replace("127.0.0.1:7070']", `${address}'], { deadlineMs: 60_000 }`),
-      );
-    }
   });
   afterAll(async () => {
     await killServers();
@@ -97,7 +91,7 @@ describe('the commands of the README', () => {
       .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
       .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|echo)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
-      .replace(/^npx actorum/, 'dist/actorum.js');
+      .replace('npx actorum', 'dist/actorum.js');
   }
 
   /** Runs a line until it ends, or until the server that it starts has printed its address. */
@@ -129,7 +123,9 @@ describe('the commands of the README', () => {
     async (line) => {
       if (line.includes('actorum serve')) await killServers();
       const { code, output } = await runLine(line);
-      expect(code, output).toBe(0);
+      const hasBug = line.startsWith('BUG=1');
+      expect(code, output).toBe(hasBug ? 1 : 0);
+      if (hasBug) expect(output).toContain(listBlocks('text')[0]);
       for (const [part, verdict] of Object.entries(VERDICTS)) {
         if (line.includes(part)) expect(output).toContain(verdict);
       }
@@ -137,14 +133,14 @@ describe('the commands of the README', () => {
     600_000,
   );
 
-  it('leave a key, a held seat and its timer that survive kill -9', async () => {
+  it('leave a key and a paid order that survive kill -9', async () => {
     await killServers();
-    await runLine(COMMANDS.find((line) => line.includes('serve --actors')) as string);
+    await runLine(COMMANDS.find((line) => line.includes('actorum serve')) as string);
     const read = async (path: string) => (await fetch(`http://${address}${path}`)).json();
     await expect.poll(() => read('/kv/greeting'), { timeout: 60_000 }).toBe('hello');
     await expect
-      .poll(() => read('/actors/seat/12A'), { timeout: 60_000 })
-      .toMatchObject({ value: 'held', context: { guest: 'Ann' }, timers: [expect.anything()] });
+      .poll(() => read('/actors/order/o-17'), { timeout: 60_000 })
+      .toMatchObject({ value: 'paid', context: { amount: 5 } });
   });
 });
 
@@ -158,13 +154,9 @@ describe('the README', () => {
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
   });
 
-  it('links each guarantee to a test', () => {
-    const section = /^## Guarantees$([\s\S]*?)^## /m.exec(README)?.[1] ?? '';
-    const rows = section.split('\n').filter((line) => line.startsWith('|'));
-    expect(rows.length).toBeGreaterThan(2);
-    for (const row of rows.slice(2)) {
-      const test = /\((test\/\S+\.test\.ts)\)/.exec(row)?.[1];
-      expect(test !== undefined && existsSync(join(ROOT, test)), row).toBe(true);
-    }
+  it('quotes the states of the lease chart', () => {
+    const source = readFileSync(join(ROOT, 'machines/keys/lease.machine.ts'), 'utf8');
+    const quotable = source.replace(/^ *description:\s+'.*',\n/gm, '').replace(/^ {4}/gm, '');
+    expect(quotable).toContain(`states: {\n${listBlocks('ts')[0]}\n  },`);
   });
 });
