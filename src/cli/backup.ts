@@ -62,7 +62,8 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   async function* verified(chunks: AsyncIterable<Buffer>) {
     for await (const chunk of chunks) {
       reader.take(chunk);
-      progress.show(() => `copied ${describe(reader.content)}`);
+      const { keys, actors } = reader.content;
+      if (keys + actors > 0) progress.show(() => `copied ${describe(reader.content)}`);
       yield chunk;
     }
     reader.end();

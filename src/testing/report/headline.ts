@@ -5,6 +5,7 @@ import { headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 
 const MAX_LETTERS = 160;
+const SENTENCE_END = /\.?\n|\. /;
 /** With lower availability than this, a run shows too little to be called correct throughout. */
 const MIN_SERVICE = 0.25;
 
@@ -59,12 +60,20 @@ export function verdictMarkup(
   level: 1 | 2,
 ): string {
   const { headlines, notes = [] } = source.verdict;
-  const lines = [...headlines.toReversed().map((one) => `${headlineText(one)}.`), ...notes].map(escaped);
+  const lines = [...headlines.toReversed().map((one) => formatBelow(text, one)), ...notes].map(escaped);
   return `<div class="verdict ${kind}"><h${level}>${escaped(text)}</h${level}>
 ${lines.map((line) => `<p>${line}</p>`).join('')}</div>`;
 }
 
-/** The text of a headline up to its first full stop or JSON value. The full text is shown below it. */
+/** Formats a headline without the sentence that the heading above it already shows. */
+function formatBelow(heading: string, headline: Headline): string {
+  const [first = ''] = headline.text.split(SENTENCE_END);
+  if (`${first}.`.toLowerCase() !== heading.toLowerCase()) return `${headlineText(headline)}.`;
+  const text = headline.text.slice(first.length).replace(SENTENCE_END, '');
+  return `${text === '' ? headline.mark : headlineText({ ...headline, text })}.`;
+}
+
+/** The text of a headline up to its first full stop or JSON value. The rest is shown below it. */
 function sentenceOf(headline: Headline | undefined): string {
   const [first = ''] = (headline?.text ?? '').split(/\.?\n|\. |: [{[]"/);
   const text = first.replace(/^[a-z]/, (letter) => letter.toUpperCase()).replace(/\.$/, '');

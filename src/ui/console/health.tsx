@@ -142,7 +142,7 @@ function MemberCard(member: MemberHealth & { readonly isSelf: boolean }) {
           {formatNumber(snapshot.items)} of {counted(snapshot.totalItems, 'item')}
         </Fact>
       ) : null}
-      <Fact name="Applied">{appliedIndex === null ? null : `index ${formatNumber(appliedIndex)}`}</Fact>
+      <Fact name="Applied">{appliedIndex === null ? null : `log entry ${formatNumber(appliedIndex)}`}</Fact>
       <Fact name="Data">
         {disk && `${formatBytes(disk.fileBytes)}, of which ${formatBytes(disk.reusableBytes)} unused`}
       </Fact>

@@ -54,6 +54,16 @@ describe('the page of a run', () => {
     expect(document.querySelector('.verdict.bad h1')?.textContent).toContain('returned nothing after');
   });
 
+  it.each([
+    ['a vote was lost.\nn1 voted twice', 'FAILED: n1 voted twice.'],
+    ['a vote was lost', 'FAILED.'],
+  ])('does not repeat its heading in the details of the failure %j', (text, details) => {
+    const verdict = verdictWith({ valid: false, headlines: [{ kind: 'bad', mark: 'FAILED', text }] });
+    const { document } = parsed([{ ...violatedRun(), verdict }]);
+    expect(document.querySelector('.verdict h1')?.textContent).toBe('A vote was lost.');
+    expect(document.querySelector('.verdict p')?.textContent).toBe(details);
+  });
+
   it('draws one contradiction of each kind, and folds the others', () => {
     const script = new Script();
     for (const key of [0, 1, 2]) {
