@@ -178,7 +178,7 @@ export const catalogue = [
     name: 'session',
     machine: sessionMachine,
     title: 'Session',
-    purpose: 'The highest log index that one client has seen. Later reads must not be older.',
+    purpose: 'The highest log index that one client has seen. It is the `last_write_index` of the next read, which must not return an older state.',
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: read your writes, monotonic reads',
     ],

@@ -58,8 +58,9 @@ function indexOf(charts: readonly ChartModel[]): string {
     '# The charts',
     'Every protocol in Actorum is a statechart. These pages are drawn from the charts that run. `npx actorum charts --format html --out .` writes them as web pages that need no network.',
     ...charts.flatMap(overviewPart).slice(0, 1),
-    LEGEND,
     table(['Chart', 'Purpose', 'States', 'Events'], rows),
+    '## How to read a diagram',
+    LEGEND,
   ]);
 }
 
@@ -70,24 +71,31 @@ function overviewPart({ name, title, overview }: ChartModel): string[] {
 
 function pageOf(chart: ChartModel): string {
   const { name, title, purpose, sources } = chart;
-  const overview = overviewPart(chart);
+  const [overview] = overviewPart(chart);
+  const drawing = `[![The statechart ${title}](${name}.svg)](${name}.svg)`;
   return join([
     GENERATED,
     `# ${title}`,
     purpose,
-    ...(overview.length === 0 ? [] : [...overview, '## The whole chart']),
-    `[![The statechart ${title}](${name}.svg)](${name}.svg)`,
-    LEGEND,
-    `\`npx actorum charts ${name} --format xstate\` prints a source for the [Stately editor](https://stately.ai/editor), and \`--format json\` the definition. All charts: [index](README.md).`,
-    ...(sources.length === 0 ? [] : ['## Implements', sources.map((source) => `- ${source}`).join('\n')]),
+    overview ?? drawing,
+    ...(overview === undefined ? [] : collapse('The whole chart', [drawing])),
+    ...collapse('How to read the diagram', [LEGEND]),
     ...sectionsOf(chart).flatMap(sectionParts),
-    '## As Mermaid',
-    `\`\`\`mermaid\n${diagramOf(chart)}\`\`\``,
+    ...(sources.length === 0 ? [] : collapse('Sources', [sources.map((source) => `- ${source}`).join('\n')])),
+    ...collapse('As Mermaid', [`\`\`\`mermaid\n${diagramOf(chart)}\`\`\``]),
+    'To open this chart in the [Stately editor](https://stately.ai/editor), paste the output of:',
+    `\`\`\`sh\nnpx actorum charts ${name} --format xstate\n\`\`\``,
+    '[All charts](README.md)',
   ]);
 }
 
 function sectionParts({ title, text, head, rows }: Section): string[] {
-  return [`## ${title}`, ...(text === '' ? [] : [text]), table(head, rows)];
+  return collapse(title, [...(text === '' ? [] : [text]), table(head, rows)]);
+}
+
+/** A section that opens on a click. Its title is a heading, so that links and the site's search can point to it. */
+function collapse(title: string, parts: readonly string[]): string[] {
+  return ['<details><summary>', `## ${title}`, '</summary>', ...parts, '</details>'];
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {

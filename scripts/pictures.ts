@@ -180,6 +180,17 @@ async function shootPlay(): Promise<void> {
   const page = await open(`${pathToFileURL('dist/play/index.html').href}#${link}`, 1360, 1);
   await page.locator('.logs').waitFor();
   await page.screenshot({ path: 'docs/play.png' });
+
+  // The site's front page shows only the cluster.
+  const front = await open(page.url(), 1200, 1.5);
+  await front.setViewportSize({ width: 1200, height: 760 });
+  await front.addStyleTag({ content: '.stage { border: 0; border-radius: 0 }' });
+  await front.locator('.logs').waitFor();
+  for (const colorScheme of ['light', 'dark'] as const) {
+    await front.emulateMedia({ colorScheme });
+    const path = `site/.vitepress/theme/playground-${colorScheme}.png`;
+    await front.locator('.stage').screenshot({ path, animations: 'disabled' });
+  }
 }
 
 /** The sentence and the pictures of the live view. */

@@ -10,7 +10,7 @@ import { chartActions } from '../chart.ts';
  * token.
  */
 export type SessionContext = {
-  /** The highest index shown; 0 in `fresh`. It never decreases. */
+  /** The `last_write_index` of the next read; 0 in `fresh`. It never decreases. */
   readonly shownIndex: number;
 };
 

@@ -34,6 +34,18 @@ function createSidebar() {
   return { '/cli/': generated, '/api/': generated, '/': groups };
 }
 
+/** Gives each table cell the title of its column, which narrow screens show when they stack the cells of a row. */
+function labelCells({ tokens }) {
+  let titles = [];
+  let column = 0;
+  for (const [index, token] of tokens.entries()) {
+    if (token.type === 'table_open') titles = [];
+    if (token.type === 'th_open') titles.push(tokens[index + 1].content);
+    if (token.type === 'tr_open') column = 0;
+    if (token.type === 'td_open') token.attrSet('data-label', titles[column++]);
+  }
+}
+
 export default defineConfig({
   title: 'Actorum',
   description: 'A replicated key-value store and actor runtime whose protocols are XState statecharts.',
@@ -42,13 +54,21 @@ export default defineConfig({
   metaChunk: true,
   // links.mjs checks the built site instead, including anchors.
   ignoreDeadLinks: true,
-  // The same anchors as on GitHub, where the pages are also read.
-  markdown: { anchor: { slugify: (heading) => slug(heading) } },
+  markdown: {
+    // The same anchors as on GitHub, where the pages are also read.
+    anchor: { slugify: (heading) => slug(heading) },
+    config: (markdown) => markdown.core.ruler.push('label-cells', labelCells),
+  },
+  transformPageData({ relativePath, frontmatter }) {
+    if (/^docs\/charts\/(?!index)/.test(relativePath))
+      Object.assign(frontmatter, { pageClass: 'chart', sidebar: false, aside: false, outline: false });
+  },
   // The search index is one large chunk, which is loaded on demand.
   vite: { build: { chunkSizeWarningLimit: 3000 } },
   themeConfig: {
     nav: [
-      { text: 'Guides', link: '/docs/', activeMatch: '^/docs/(?!charts/)' },
+      { text: 'Guides', link: '/docs/', activeMatch: '^/docs/(?!charts/|first-protocol)' },
+      { text: 'Tutorial', link: '/docs/first-protocol' },
       { text: 'Charts', link: '/docs/charts/', activeMatch: '^/docs/charts/' },
       { text: 'CLI', link: '/cli/', activeMatch: '^/cli/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },

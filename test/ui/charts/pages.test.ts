@@ -103,6 +103,14 @@ describe('a page', () => {
     expect(drawn?.content).toContain('| `tell` | emits effects | on leaving `b`; always in `c` |');
   });
 
+  it('shows one diagram, and keeps its tables in collapsed sections', () => {
+    for (const { name } of charts) {
+      const visible = page(name).replace(/<details>.*?<\/details>/gs, '');
+      expect(visible.match(/!\[/g), name).toHaveLength(1);
+      expect(visible, name).not.toMatch(/^\|/m);
+    }
+  });
+
   it('links only to existing files', () => {
     const links = files
       .filter(({ name }) => name.endsWith('.md'))

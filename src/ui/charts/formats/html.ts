@@ -61,7 +61,7 @@ export async function pageOf(charts: readonly ChartModel[]): Promise<string> {
   for (const chart of charts) parts.push(await partOf(chart, charts.length > 1));
   const contents = charts.map(
     ({ name, title, purpose }) =>
-      `<li><a href="#${escaped(name)}">${escaped(title)}</a><small>${escaped(purpose)}</small></li>`,
+      `<li><a href="#${escaped(name)}">${escaped(title)}</a><small>${markedUp(purpose)}</small></li>`,
   );
   const top = `<h1 id="top">Statecharts</h1>
 <p>Drawn from the machines that run.</p>
@@ -95,7 +95,7 @@ async function partOf(chart: ChartModel, isOneOfMany: boolean): Promise<string> 
   const heading = isOneOfMany ? 'h2' : 'h1';
   return `<section>
 <${heading} id="${escaped(name)}">${escaped(title)}</${heading}>
-<p class="purpose">${escaped(purpose)}${isOneOfMany ? ' <a href="#top">All charts</a>' : ''}</p>
+<p class="purpose">${markedUp(purpose)}${isOneOfMany ? ' <a href="#top">All charts</a>' : ''}</p>
 ${isBoth ? await figureOf(overviewOf(chart), 'At a glance') : ''}
 ${await figureOf(chart, isBoth ? 'The whole chart' : 'The chart')}
 ${isOverview ? '' : tablesOf(chart)}
