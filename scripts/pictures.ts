@@ -14,7 +14,8 @@ import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.t
 /**
  * Creates the pictures in docs/report and docs/learn, and of the live view from runs of the built program:
  * `npm run pictures`. The reports show real processes, so they differ slightly each time. The live view shows
- * a simulation. `npm run pictures -- learn` creates only those in docs/learn, and `-- console` those of the console.
+ * a simulation. `npm run pictures -- learn` creates only those in docs/learn, `-- console` those of the console, and
+ * `-- play` those of the playground.
  */
 
 const RUN =
@@ -49,15 +50,15 @@ const folder = mkdtempSync(join(tmpdir(), 'pictures-'));
 const browser = await startBrowser(executable);
 try {
   const only = process.argv[2];
-  if (only !== 'console') await shootLessons();
-  if (only !== 'learn') await shootConsole();
+  if (only === undefined || only === 'learn') await shootLessons();
+  if (only === undefined || only === 'console') await shootConsole();
+  if (only === undefined || only === 'play') await shootPlay();
   if (only === undefined) {
     const run = await open(reportOf(RUN), 1040, 1);
     await shoot(run, '[data-panel="elections"]', 'run.png');
     await shootViolation();
     await shootMessages();
     await shootLiveView();
-    await shootPlay();
   }
 } finally {
   await browser.close();
