@@ -178,7 +178,8 @@ export const catalogue = [
     name: 'session',
     machine: sessionMachine,
     title: 'Session',
-    purpose: 'The highest log index that one client has seen. It is the `last_write_index` of the next read, which must not return an older state.',
+    purpose:
+      'The highest log index that one client has seen. It is the `last_write_index` of the next read, which must not return an older state.',
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: read your writes, monotonic reads',
     ],
@@ -361,6 +362,7 @@ export type {
   MaelstromEffect,
   MaelstromEvent,
   NodeMessage,
+  RawMessage,
   ReplyTo,
 } from './maelstrom/events.ts';
 export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';

@@ -5,6 +5,7 @@ export { always, type Claim, eventually, sometimes, type UnderWay } from '../sce
 export type {
   ProtocolDefinition,
   ProtocolOptions,
+  ProtocolWorkload,
   RequestBody,
   Snapshots as NodeSnapshots,
 } from '../scenario/protocol.ts';

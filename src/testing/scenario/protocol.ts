@@ -23,12 +23,18 @@ export const PROTOCOL_WORKLOADS = [
   'txn-rw-register',
 ] as const;
 
+/**
+ * The name of one of Maelstrom's workloads.
+ * @useDeclaredType
+ */
+export type ProtocolWorkload = (typeof PROTOCOL_WORKLOADS)[number];
+
 /** The options of `protocol`. */
 export type ProtocolOptions<M extends AnyStateMachine> = {
   /** The chart that every node runs. It gets a `ProtocolInput` and each message's body with `src`, and emits `SendEvent`s. */
   readonly node: M;
   /** The Maelstrom workload whose clients and checker `test` and `sim` use. Optional with `requests` and `properties`. */
-  readonly workload?: (typeof PROTOCOL_WORKLOADS)[number];
+  readonly workload?: ProtocolWorkload;
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (keyof ContextFrom<M> & string)[];
   /** What clients send in `check`, and without a workload: each request once, in any order. */
@@ -45,7 +51,7 @@ export type Snapshots = { readonly [node: string]: AnyMachineSnapshot };
 /** The checked options of `protocol`, with their defaults. */
 export type ProtocolDefinition = NodeDefinition & {
   readonly kind: 'protocol';
-  readonly workload: (typeof PROTOCOL_WORKLOADS)[number] | null;
+  readonly workload: ProtocolWorkload | null;
   readonly requests: readonly (readonly [node: string, body: JsonEvent])[];
   readonly properties: readonly Claim<Snapshots>[];
 };
