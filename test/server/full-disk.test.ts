@@ -229,6 +229,7 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
     await expect.poll(() => cluster.log('n3'), PATIENCE).toMatch(advice);
     if (remedy === 'more space') rmSync(join(root, 'other'));
     else {
+      for (const id of ['n1', 'n2']) await succeed(id, 'POST', '/compact', {});
       await cluster.stop('n3');
       rmSync(join(root, 'n3'), { recursive: true });
       await start('n3');
@@ -245,31 +246,31 @@ describe.runIf(SOAK)('a member that has no room for a snapshot beside its old st
   it.for(['more space', 'an empty directory'])('stops, and recovers with %s', async (remedy, { skip }) => {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
-    const root = mountSmallDisk(cluster, 'n3', 128) ?? skip('this user may not mount a file system');
+    const root = mountSmallDisk(cluster, 'n3', 64) ?? skip('this user may not mount a file system');
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
-    const resize = (mib: number) => spawnSync('mount', ['-o', `remount,size=${mib}m`, root]).status;
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
-    const writeAll = async (letter: string, compacted: readonly string[]) => {
-      for (let key = 0; key < 60; key += 1) await succeed('n1', 'PUT', `/kv/${key}`, letter.repeat(500_000));
+    const writeAll = async (letter: string, count: number, compacted: readonly string[]) => {
+      for (let key = 0; key < count; key += 1)
+        await succeed('n1', 'PUT', `/kv/${letter}${key}`, letter.repeat(500_000));
       for (const id of compacted) await succeed(id, 'POST', '/compact', {});
     };
     await Promise.all(ids.map(start));
-    await writeAll('a', ['n3']);
+    await writeAll('a', 32, ['n3']);
     await cluster.stop('n3');
-    await writeAll('b', ['n1', 'n2']);
-    expect(resize(88)).toBe(0);
+    await writeAll('b', 16, ['n1', 'n2']);
+    writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root) - 10 * MIB));
 
     await start('n3');
     await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/free some space.*empty directory/);
     await cluster.stop('n3');
     await succeed('n1', 'PUT', '/kv/meanwhile', 1);
-    if (remedy === 'more space') resize(256);
+    if (remedy === 'more space') rmSync(join(root, 'other'));
     else rmSync(join(root, 'n3'), { recursive: true });
     await start('n3');
 
     await cluster.ready('n3');
-    expect((await ask(cluster.url('n3'), 'GET', '/kv?prefix=59')).text).toContain('b'.repeat(500_000));
+    expect((await ask(cluster.url('n3'), 'GET', '/kv?prefix=b15')).text).toContain('b'.repeat(500_000));
     expect(cluster.failure('n3')).toBe(null);
   });
 });

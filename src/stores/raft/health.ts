@@ -164,7 +164,9 @@ export class HealthMonitor {
   /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
   get lacksRoomForDeletions(): boolean {
     const { disk, replica } = this.#host;
-    return disk !== null && replica.state.keys.deleted.unsaved > DELETION_MARGIN * roomForDeletions(disk.use);
+    // Keys that are deleted before the first checkpoint never reach the database.
+    if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
+    return replica.state.keys.deleted.unsaved > DELETION_MARGIN * roomForDeletions(disk.use);
   }
 
   #logLackOfRoom(): void {
@@ -381,6 +383,6 @@ function isReport({ text }: Line): boolean {
 function describeLackOfRoom(id: string): string {
   return (
     `the disk of ${id} has no room to record earlier deletions, so the cluster accepts no further ones; ` +
-    `give ${id} more space or, if the other members form a majority, restart it with an empty directory`
+    `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`
   );
 }
