@@ -60,7 +60,7 @@ export default defineConfig({
     config: (markdown) => markdown.core.ruler.push('label-cells', labelCells),
   },
   transformPageData({ relativePath, frontmatter }) {
-    if (/^docs\/charts\/(?!index)/.test(relativePath))
+    if (relativePath.startsWith('docs/charts/'))
       Object.assign(frontmatter, { pageClass: 'chart', sidebar: false, aside: false, outline: false });
   },
   // The search index is one large chunk, which is loaded on demand.
