@@ -9,7 +9,7 @@ import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
 import { PROTOCOL_WORKLOADS } from '../../../src/testing/scenario/protocol.ts';
 import { runCommand } from '../../support/command.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-protocol-'));
 mkdirSync(join(folder, 'node_modules'));
@@ -45,21 +45,24 @@ describe.each([
     expect(await check(`${buggy} ${options}`)).toMatchObject(ending(1, step));
   });
 
-  it('has a bug that sim finds and replays, and passes the same run without it', async () => {
-    const found = await sim(`${buggy} --seed 1 --test-count 100`);
-    expect(found).toMatchObject(ending(1, failure));
-    expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
-    const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
-    expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
-    expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
-  });
+  it.runIf(SOAK || name !== 'broadcast')(
+    'has a bug that sim finds and replays, and passes the same run without it',
+    async () => {
+      const found = await sim(`${buggy} --seed 1 --test-count 100`);
+      expect(found).toMatchObject(ending(1, failure));
+      expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
+      const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
+      expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
+      expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
+    },
+  );
 
   it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
     expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, 'all properties hold'));
   });
 });
 
-describe.each(PROTOCOL_WORKLOADS)('%s', (name) => {
+describe.each(SOAK ? PROTOCOL_WORKLOADS : ['broadcast', 'txn-list-append'])('%s', (name) => {
   const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
   const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
   const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });
