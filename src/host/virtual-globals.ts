@@ -61,13 +61,14 @@ export function withVirtualGlobals<T>(timeMs: number, seed: () => number, run: (
 
 /** Calls a function that must not use the clock or `Math.random`. If it does, `refuse` gets the name of the global. */
 export function withForbiddenGlobals<T>(refuse: (name: string) => never, run: () => T): T {
-  const usual = [Date, Math.random] as const;
+  const usual = [Date, Math.random, performance.now] as const;
   globalThis.Date = createVirtualDate(() => refuse('the time of Date'));
   Math.random = () => refuse('Math.random()');
+  performance.now = () => refuse('performance.now()');
   try {
     return run();
   } finally {
-    [globalThis.Date, Math.random] = usual;
+    [globalThis.Date, Math.random, performance.now] = usual;
   }
 }
 

@@ -7,6 +7,7 @@ import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, StoreChange } from '../../runtime/ports.ts';
 import {
   type Cause,
+  type EarlierSteps,
   isClient,
   type NodeDefinition,
   type NodeState,
@@ -38,6 +39,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly #start: Cause;
   readonly #isDurable: boolean;
   readonly #clients = new Set<string>();
+  readonly #earlier: EarlierSteps = new Map();
   #state: NodeState | null = null;
   #latestSync = 0;
   #hasStopped = false;
@@ -109,7 +111,10 @@ export class ProtocolReplica implements Replica, NodeCore {
     const { node: machine } = this.#definition;
     const before = this.#state;
     try {
-      const { state, event, sent } = stepNode(this.#definition, before, cause, { clients: this.#clients });
+      const { state, event, sent } = stepNode(this.#definition, before, cause, {
+        clients: this.#clients,
+        earlier: this.#earlier,
+      });
       this.#state = state;
       emit(this.#steps, {
         actor: 'node',

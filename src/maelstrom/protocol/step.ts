@@ -59,7 +59,12 @@ export type Step = {
   readonly sent: readonly SendEvent<JsonEvent>[];
 };
 
+/** For each type of event, a function that says whether its latest transition still gives the same result. */
+export type EarlierSteps = Map<string, () => boolean>;
+
 export type StepOptions = {
+  /** The caller keeps this map, and each step updates it. */
+  readonly earlier?: EarlierSteps;
   /** Clients whose names do not follow Maelstrom's pattern. */
   readonly clients?: ReadonlySet<string>;
   /** Another process has taken this step, so plain actions such as logging do not run again. */
@@ -92,12 +97,16 @@ export function stepNode(
   if (before?.snapshot.status === 'done') return { state: before, event, sent: [] };
   try {
     const input = { id, nodes, stored };
-    const { snapshot, actions } = transitionTwice(definition.node, before?.snapshot, event, input);
+    deepFreeze(event, refuseValue);
+    const compute = () => transition(definition.node, before?.snapshot, event, input);
+    const { snapshot, actions } = computeRepeatably(compute, event.type, options);
+    deepFreeze(snapshot.context, refuseValue);
     const timers = new Map(before?.timers);
     if (cause.type === 'timer') timers.delete(cause.id);
     const sent = executeActions(actions, timers, options).map((one) => checkMessage(one, nodes, options));
     if (snapshot.status === 'done') timers.clear();
     const state = { id, nodes, snapshot, timers, stored: pickDurable(definition, snapshot, stored) };
+    checkClearedFields(definition.node, stored, state);
     return { state, event, sent };
   } catch (error) {
     const value = before?.snapshot.value ?? definition.node.root.initial.target?.[0]?.key ?? {};
@@ -130,50 +139,71 @@ function refuseGlobal(name: string): never {
   );
 }
 
+function refuseValue(kind: string): never {
+  throw new ChartError(
+    `keeps ${kind} in its context or an event, where changes cannot be tracked; use objects, arrays, maps and sets`,
+  );
+}
+
 /** What actions get as `self`. It never runs. */
 const SELF = Object.assign(createEmptyActor(), { send: refuseSending });
 
-/** Computes a transition twice, which exposes a chart that depends on variables outside its context. */
-function transitionTwice(
+/** More transitions without an event than this in one step count as an endless loop. */
+const MAX_MICROSTEPS = 10_000;
+
+/** XState's `transition()` would also call the chart's `context` function for each event, without an input. */
+function transition(
   machine: AnyStateMachine,
   before: AnyMachineSnapshot | undefined,
   event: AnyEventObject,
   input: ProtocolInput,
 ) {
-  // XState's `transition()` would also call the chart's `context` function for each event, without an input.
-  function transition() {
-    const actions: ExecutableActionObject[] = [];
-    const scope = {
-      self: SELF,
-      system: SELF.system,
-      // biome-ignore lint/suspicious/noConsole: this is where the `log` actions of a user's chart write.
-      logger: console.error,
-      defer() {},
-      actionExecutor: (action: ExecutableActionObject) => actions.push(action),
-    } as unknown as AnyActorScope;
-    const snapshot: AnyMachineSnapshot =
-      before === undefined
-        ? machine.getInitialSnapshot(scope, copyOf(input))
-        : machine.transition(before, event, scope);
-    if (snapshot.status === 'error') throw snapshot.error;
-    if (Object.keys(snapshot.children).length > 0) {
-      throw new ChartError(
-        `invokes a promise or another actor in state "${stateText(snapshot.value)}"; a node can wait only for messages and "after" timers`,
-      );
-    }
-    if (actions.some(({ type }) => type === 'xstate.sendTo')) refuseSending();
-    const summary = [snapshot.value, snapshot.context, actions.map(({ type, params }) => [type, params])];
-    return { snapshot, actions, summary };
-  }
-  deepFreeze(event);
-  const [first, second] = withForbiddenGlobals(refuseGlobal, () => [transition(), transition()] as const);
-  if (!isDeepEqual(first.summary, second.summary)) {
+  if (!Number.isFinite(machine.options?.maxIterations))
+    machine.options = { ...machine.options, maxIterations: MAX_MICROSTEPS };
+  const actions: ExecutableActionObject[] = [];
+  const scope = {
+    self: SELF,
+    system: SELF.system,
+    // biome-ignore lint/suspicious/noConsole: this is where the `log` actions of a user's chart write.
+    logger: console.error,
+    defer() {},
+    actionExecutor: (action: ExecutableActionObject) => actions.push(action),
+  } as unknown as AnyActorScope;
+  const snapshot: AnyMachineSnapshot =
+    before === undefined
+      ? machine.getInitialSnapshot(scope, copyOf(input))
+      : machine.transition(before, event, scope);
+  if (snapshot.status === 'error') throw snapshot.error;
+  if (Object.keys(snapshot.children).length > 0) {
     throw new ChartError(
-      'is not deterministic, because the same step gave two results; keep all that changes in the context',
+      `invokes a promise or another actor in state "${stateText(snapshot.value)}"; a node can wait only for messages and "after" timers`,
     );
   }
-  deepFreeze(first.snapshot.context);
-  return first;
+  if (actions.some(({ type }) => type === 'xstate.sendTo')) refuseSending();
+  const summary = [snapshot.value, snapshot.context, actions.map(({ type, params }) => [type, params])];
+  return { snapshot, actions, summary };
+}
+
+/**
+ * Computes a transition twice, and repeats the previous one for this type of event. That exposes a chart that depends
+ * on a variable outside its context, even if another event or another simulated node has changed it.
+ */
+function computeRepeatably(
+  compute: () => ReturnType<typeof transition>,
+  type: string,
+  { earlier }: StepOptions,
+) {
+  return withForbiddenGlobals(refuseGlobal, () => {
+    const result = compute();
+    const isRepeatable = () => isDeepEqual(result.summary, compute().summary);
+    if (!isRepeatable() || earlier?.get(type)?.() === false) {
+      throw new ChartError(
+        'is not deterministic, because the same step gave two results; keep all that changes in the context',
+      );
+    }
+    earlier?.set(type, isRepeatable);
+    return result;
+  });
 }
 
 /** The parameters of XState's `emit`, `raise` and `cancel`. */
@@ -193,9 +223,18 @@ function executeActions(
     } else if (type === 'xstate.raise') {
       if (delay !== undefined) timers.set(id ?? findFreeId(timers, event), { event, delayMs: delay });
     } else if (type === 'xstate.cancel') timers.delete(sendId);
-    else if (!isReplay) exec?.(info, params);
+    else if (!isReplay) refusePromise(exec?.(info, params));
   }
   return sent;
+}
+
+function refusePromise(result: unknown): void {
+  if (!(result instanceof Promise)) return;
+  // An unhandled rejection would end the process before it has reported the error below.
+  result.catch(() => {});
+  throw new ChartError(
+    'has an action that returns a promise; a node can wait only for messages and "after" timers',
+  );
 }
 
 function findFreeId(timers: ReadonlyMap<string, Timer>, { type }: AnyEventObject): string {
@@ -231,6 +270,22 @@ function pickDurable(
   for (const name of defined)
     if (context[name] !== before[name]) copyJson(context[name], `the durable field "${name}"`);
   return Object.fromEntries(defined.map((name) => [name, context[name]]));
+}
+
+/** JSON cannot store undefined. @throws ChartError if a cleared field would have a value again after a crash */
+function checkClearedFields(
+  machine: AnyStateMachine,
+  before: NodeState['stored'],
+  { id, nodes, stored }: NodeState,
+): void {
+  const cleared = Object.keys(before).filter((name) => !(name in stored));
+  if (cleared.length === 0) return;
+  const { context } = transition(machine, undefined, { type: 'xstate.init' }, { id, nodes, stored }).snapshot;
+  const revived = cleared.find((name) => (context[name] ?? null) !== null);
+  if (revived === undefined) return;
+  throw new ChartError(
+    `sets the durable field "${revived}" to undefined, so a crash would bring back its initial value; use null`,
+  );
 }
 
 /** @throws ChartError if the value would change on its way through JSON */

@@ -16,17 +16,32 @@ function classOf(value: object): object {
   return Object.getPrototypeOf(value) ?? Object.prototype;
 }
 
-/** Makes every change to a value throw. The model checker shares one snapshot among many runs. */
-export function deepFreeze(value: unknown): void {
-  if (typeof value !== 'object' || value === null) return;
-  if (Object.isFrozen(value) || ArrayBuffer.isView(value)) return;
+/** `Object.isFrozen` would also accept a value of which the chart has frozen only the top level. */
+const deeplyFrozen = new WeakSet<object>();
+
+/**
+ * Makes every change to a value throw. The model checker shares one snapshot among many runs.
+ * @param refuse gets the description of a part that can be neither frozen nor compared
+ */
+export function deepFreeze(value: unknown, refuse: (kind: string) => never): void {
+  if (typeof value === 'function') refuse('a function');
+  if (typeof value !== 'object' || value === null || deeplyFrozen.has(value)) return;
+  if (hasHiddenState(value)) refuse(`an instance of ${value.constructor.name}`);
   const isCollection = value instanceof Map || value instanceof Set;
-  if (isCollection) {
+  if (isCollection && Object.isExtensible(value)) {
     for (const method of ['add', 'set', 'delete', 'clear'])
       Object.defineProperty(value, method, { value: refuseChange });
   }
   Object.freeze(value);
-  for (const inner of isCollection ? value.values() : Object.values(value)) deepFreeze(inner);
+  for (const inner of isCollection ? value.values() : Object.values(value)) deepFreeze(inner, refuse);
+  deeplyFrozen.add(value);
+}
+
+function hasHiddenState(value: object): boolean {
+  if (Array.isArray(value) || classOf(value) === Object.prototype) return false;
+  if (ArrayBuffer.isView(value) || value instanceof Promise) return true;
+  // Private fields are visible only in the source of a class.
+  return String(value.constructor).includes('this.#');
 }
 
 function refuseChange(): never {

@@ -1,6 +1,6 @@
 /**
- * A 64-bit hash of plain data. Objects, maps and sets have the same hash whatever the order of their entries. Two values
- * of a search with 50 million states have the same hash with a probability below one in ten thousand.
+ * A 64-bit hash of plain data. Two values of a search with 50 million states have the same hash with a probability below
+ * one in ten thousand.
  */
 
 import { fmix32 } from '../../util/hash.ts';
@@ -17,12 +17,23 @@ const WORDS = new Int32Array(NUMBER.buffer);
 let a = 0;
 let b = 0;
 let renamed: Names | null = null;
+let isExact = false;
 
-/** Writes the hash of `value` into `words`, at `index` and `index + 1`. */
-export function digest(value: unknown, names: Names | null, words: Int32Array, index: number): void {
+/**
+ * Writes the hash of `value` into `words`, at `index` and `index + 1`.
+ * @param exactly whether classes, undefined fields, and the order of entries in objects, maps and sets count
+ */
+export function digest(
+  value: unknown,
+  names: Names | null,
+  words: Int32Array,
+  index: number,
+  exactly = false,
+): void {
   a = SEED_A;
   b = SEED_B;
   renamed = names;
+  isExact = exactly;
   try {
     fold(value);
   } catch (error) {
@@ -107,6 +118,8 @@ function foldObject(value: object): void {
     mix(9);
     mix(value.length);
     for (const item of value) fold(item);
+  } else if (isExact) {
+    foldExactly(value);
   } else if (value instanceof Map || value instanceof Set) {
     foldUnordered([...value], fold);
   } else if (value instanceof Error) {
@@ -122,6 +135,14 @@ function foldObject(value: object): void {
       fold(fields[name]);
     });
   }
+}
+
+function foldExactly(value: object): void {
+  mix(10);
+  fold(Object.getPrototypeOf(value)?.constructor.name);
+  if (value instanceof Date) fold(value.getTime());
+  if (value instanceof Error || value instanceof RegExp) fold(String(value));
+  fold(value instanceof Map || value instanceof Set ? [...value] : Object.entries(value));
 }
 
 /** The sum of the items' own hashes does not depend on their order. */

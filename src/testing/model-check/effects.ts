@@ -12,8 +12,10 @@ class Interner<T> {
   readonly width: number;
   readonly #ids = new PairMap();
   readonly #symmetries: Model['symmetries'];
+  readonly #isExact: boolean;
 
-  constructor(symmetries: Model['symmetries']) {
+  constructor(symmetries: Model['symmetries'], isExact = false) {
+    this.#isExact = isExact;
     this.#symmetries = symmetries;
     this.width = symmetries.length * 2;
   }
@@ -28,11 +30,11 @@ class Interner<T> {
       this.hashes = more;
     }
     const { hashes } = this;
-    digest(data, null, hashes, index);
+    digest(data, null, hashes, index, this.#isExact);
     const known = this.#ids.get(hashes[index] as number, hashes[index + 1] as number);
     if (known >= 0) return known;
     for (const [i, names] of this.#symmetries.entries())
-      if (i > 0) digest(data, names, hashes, index + 2 * i);
+      if (i > 0) digest(data, names, hashes, index + 2 * i, this.#isExact);
     this.#ids.add(hashes[index] as number, hashes[index + 1] as number, id);
     this.values.push(value);
     return id;
@@ -94,8 +96,8 @@ export class Effects<L, E, S> {
       );
     }
     this.#model = model;
-    this.locals = new Interner(symmetries);
-    this.events = new Interner(symmetries);
+    this.locals = new Interner(symmetries, model.comparesExactly);
+    this.events = new Interner(symmetries, model.comparesExactly);
     this.shared = new Interner(symmetries);
     this.#notes = new Interner(symmetries.slice(0, 1));
     this.#notes.idOf(null, null);

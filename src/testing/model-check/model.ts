@@ -46,6 +46,8 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   record(shared: S, actor: string, note: unknown): S;
   /** The data that decides how the actor behaves. Equal data means equal states. Lists of names must not depend on the names' order. */
   view(local: L): unknown;
+  /** Whether states and messages differ if only the order of their entries does. A user's code may use a set as a queue. */
+  readonly comparesExactly?: boolean;
   /** Describes an actor's state briefly, for traces. `before` is its state before the step. */
   show(local: L, before?: L): string;
   /** Describes an event for traces, as a phrase that follows the actor's name. Default: its type and its fields. */

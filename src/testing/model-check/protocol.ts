@@ -1,6 +1,13 @@
 import type { AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { type Cause, isClient, type NodeState, type Step, stepNode } from '../../maelstrom/protocol/step.ts';
+import {
+  type Cause,
+  type EarlierSteps,
+  isClient,
+  type NodeState,
+  type Step,
+  stepNode,
+} from '../../maelstrom/protocol/step.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import { counted, messageOf } from '../../util/format.ts';
 import { isUsageError, UsageError } from '../../util/usage.ts';
@@ -11,8 +18,10 @@ import {
   evaluate,
   type ProtocolDefinition,
   type ProtocolOptions,
+  type Snapshots,
   workloadOf,
 } from '../scenario/protocol.ts';
+import { replyProblem } from '../workloads/replies.ts';
 import { eventText } from './counterexample.ts';
 import { jsonText, type Model, type Outcome, type Property, stateText } from './model.ts';
 import { type Calls, linearizability, recordReplies, startCall } from './protocol-clients.ts';
@@ -66,9 +75,11 @@ function createModel(
   checkReceivers(definition, nodes);
   const setup = workloadOf(definition).setup?.(nodes) as JsonEvent | undefined;
   const reached = new Set<AnyStateNode | string>();
+  const earlier: EarlierSteps = new Map();
+  const { replies: shapes } = workloadOf(definition);
 
   function step(before: NodeState | null, cause: Cause): Step {
-    const result = stepNode(definition, before, cause);
+    const result = stepNode(definition, before, cause, { earlier });
     reached.add(result.event.type);
     for (const state of result.state.snapshot._nodes) reached.add(state);
     const service = result.sent.find(({ dest }) => SERVICE_NAMES.includes(dest));
@@ -78,13 +89,22 @@ function createModel(
 
   function boot(id: string, stored: NodeState['stored']): Step {
     const started = step(null, { type: 'start', input: { id, nodes, stored } });
-    if (setup === undefined) return started;
+    if (setup === undefined || !definition.node.events.includes(setup.type)) return started;
     const ready = step(started.state, { type: 'message', src: 'c0', body: { ...setup, msg_id: 0 } });
     return { ...ready, sent: [...started.sent, ...ready.sent] };
   }
 
+  /** @throws Error if the workload does not allow this form of reply */
+  function checkReply(id: string, { dest, body }: Step['sent'][number]): void {
+    const type = requests.find((_, index) => dest === `c${index + 1}`)?.[1].type;
+    if (type === undefined || !Object.hasOwn(shapes, type) || body.in_reply_to === undefined) return;
+    const problem = replyProblem(shapes, type, body, id);
+    if (problem !== undefined) throw new Error(`${id} ${problem}`);
+  }
+
   function toOutcome({ state, sent }: Step, timeoutsLeft: number): Outcome<Local, AnyEventObject> {
     const replies = sent.filter(({ dest }) => isClient(dest));
+    for (const reply of replies) checkReply(state.id, reply);
     return {
       local: { ...state, timeoutsLeft },
       sent: sent
@@ -94,6 +114,15 @@ function createModel(
     };
   }
 
+  function start(id: string): Outcome<Local, AnyEventObject> {
+    try {
+      return toOutcome(boot(id, {}), timeouts);
+    } catch (error) {
+      throw isUsageError(error) ? error : new UsageError(messageOf(error), 'see docs/write-a-protocol.md');
+    }
+  }
+
+  const initial = Object.fromEntries(nodes.map((id) => [id, start(id).local.snapshot]));
   return {
     actors: nodes,
     symmetries: [new Map()],
@@ -106,13 +135,7 @@ function createModel(
       'any number of lost, duplicated and reordered messages',
     ].join(', '),
     builtIn: ['no node fails'],
-    start(id) {
-      try {
-        return toOutcome(boot(id, {}), timeouts);
-      } catch (error) {
-        throw isUsageError(error) ? error : new UsageError(messageOf(error), 'see docs/write-a-protocol.md');
-      }
-    },
+    start,
     step(id, local, { src, ...body }) {
       const { stored, timeoutsLeft } = local;
       if (body.type === CRASH) return [toOutcome(boot(id, stored), timeoutsLeft)];
@@ -142,14 +165,15 @@ function createModel(
       value,
       context,
       history: Object.entries(historyValue).map(([id, states]) => [id, states.map((state) => state.id)]),
-      timers,
+      timers: [...timers.keys()].sort().map((id) => [id, timers.get(id)?.event]),
       timeoutsLeft,
     }),
+    comparesExactly: true,
     show: showNode,
     describe: describeEvent,
     isRepeatable: () => true,
     lossOf: (message) => ({ type: LOSS, message }),
-    properties: listProperties(definition, bounds),
+    properties: listProperties(definition, bounds, initial),
     describeShared: ({ calls }) =>
       calls.flatMap((call, index) =>
         call?.reply ? [`c${index + 1}  got ${eventText(call.reply, null)}`] : [],
@@ -158,7 +182,7 @@ function createModel(
   };
 }
 
-function listProperties(definition: ProtocolDefinition, { timeouts }: ProtocolBounds) {
+function listProperties(definition: ProtocolDefinition, { timeouts }: ProtocolBounds, initial: Snapshots) {
   const own = definition.properties
     .filter(({ kind }) => kind !== 'eventually' || timeouts === undefined)
     .map(
@@ -170,6 +194,10 @@ function listProperties(definition: ProtocolDefinition, { timeouts }: ProtocolBo
             claim,
             Object.fromEntries(Object.values(actors).map(({ id, snapshot }) => [id, snapshot])),
           ),
+        ...(claim.kind === 'eventually' &&
+          evaluate(claim, initial) && {
+            witness: { name: 'to be false at the start', holds: () => false },
+          }),
       }),
     );
   return definition.workload === 'lin-kv' ? [linearizability(definition.requests), ...own] : own;

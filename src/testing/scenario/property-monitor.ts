@@ -12,6 +12,8 @@ export class PropertyMonitor {
   readonly #nodes = new Map<string, NodeState>();
   /** The `sometimes` and `eventually` properties that have not held yet. */
   #pending: ProtocolDefinition['properties'];
+  /** The `eventually` properties that held at the start, and so check nothing. */
+  #vacuous: ProtocolDefinition['properties'] = [];
   #requests = 0;
   #checks = 0;
 
@@ -47,6 +49,8 @@ export class PropertyMonitor {
     const snapshots = Object.fromEntries(
       state.nodes.map((id) => [id, (this.#nodes.get(id) as NodeState).snapshot]),
     );
+    if (this.#checks === 1)
+      this.#vacuous = this.#pending.filter((one) => one.kind === 'eventually' && evaluate(one, snapshots));
     this.#pending = this.#pending.filter((one) => !evaluate(one, snapshots));
     const broken = this.#protocol.properties.find(
       (one) => one.kind === 'always' && !evaluate(one, snapshots),
@@ -73,7 +77,10 @@ export class PropertyMonitor {
         anomalies: [...verdict.anomalies, { type: 'property', text }],
       };
     }
-    const unseen = this.#pending.map(({ name }) => `"${name}"`);
+    const unseen = [
+      ...this.#pending.map(({ name }) => `"${name}"`),
+      ...this.#vacuous.map(({ name }) => `a start at which "${name}" is false`),
+    ];
     const held = `no property was violated in ${counted(this.#checks, 'step')}`;
     const summary = unseen.length === 0 ? held : `${held}; not exercised: ${unseen.join(', ')}`;
     return {

@@ -81,6 +81,72 @@ describe.each(SOAK ? PROTOCOL_WORKLOADS : ['broadcast', 'txn-list-append'])('%s'
   );
 });
 
+describe('a small chart', () => {
+  const saveChart = (name: string, config: string, options: string) =>
+    save(
+      `${name}.mjs`,
+      `import { always, eventually, protocol } from 'actorum/testing';
+      import { assign, createMachine, emit } from 'xstate';
+      const outside = new Set();
+      const reply = (fields) => emit(({ event: { src, type, msg_id } }) =>
+        ({ type: 'send', dest: src, body: { type: type + '_ok', in_reply_to: msg_id, ...fields?.() } }));
+      export default protocol({ node: createMachine({ ${config} }), ${options} });`,
+    );
+
+  it.each([
+    ['set', 'new Set([...context.queue, event.src])', '[...queue]'],
+    ['map', 'new Map([...context.queue, [event.src, 1]])', '[...queue.keys()]'],
+    ['record', '({ ...context.queue, [event.src]: undefined })', 'Object.keys(queue)'],
+  ])('is checked with both orders of a %s that it uses as a queue', async (name, added, keys) => {
+    const file = saveChart(
+      name,
+      `context: { queue: [] }, on: { join: { actions: assign({ queue: ({ context, event }) => ${added} }) } }`,
+      `requests: [['n1', { type: 'join' }], ['n1', { type: 'join' }]],
+      properties: [always('c1 is first', ({ n1: { context: { queue } } }) => ${keys}.join() !== 'c2,c1')]`,
+    );
+    expect(await check(file)).toMatchObject(ending(1, 'does not hold: c1 is first'));
+  });
+
+  it('cannot pass a simulation by sharing a variable among its nodes', async () => {
+    const file = saveChart(
+      'shared',
+      `on: {
+        broadcast: { actions: [({ event }) => outside.add(event.message), reply()] },
+        read: { actions: reply(() => ({ messages: [...outside] })) },
+      }`,
+      "workload: 'broadcast'",
+    );
+    expect(await sim(`${file} --seed 1`)).toMatchObject(ending(1, '"read": the chart is not deterministic'));
+  });
+
+  it('fails the check with a reply that its workload does not allow', async () => {
+    const file = saveChart(
+      'malformed',
+      'on: { write: { actions: reply(() => ({ ballot: 1 })) } }',
+      "workload: 'lin-kv', requests: [['n1', { type: 'write', key: 0, value: 1 }]]",
+    );
+    expect(await check(file)).toMatchObject(ending(1, 'n1 answered write with the field "ballot"'));
+  });
+
+  it('may call one of its own messages "init"', async () => {
+    const file = saveChart(
+      'init',
+      `entry: emit({ type: 'send', dest: 'n1', body: { type: 'init' } }),
+      initial: 'idle', states: { idle: { on: { init: 'ready' } }, ready: {} }`,
+      "properties: [eventually('n1 is ready', ({ n1 }) => n1.matches('ready'))]",
+    );
+    expect(await sim(`${file} --seed 1 --nemesis none`)).toMatchObject({ status: 0 });
+  });
+
+  it('gets no credit for an "eventually" that holds at the start', async () => {
+    const file = saveChart('vacuous', '', "properties: [eventually('all agree', () => true)]");
+    expect(await check(file)).toMatchObject(ending(0, 'not exercised  all agree'));
+    expect(await sim(`${file} --seed 1`)).toMatchObject(
+      ending(0, 'not exercised: a start at which "all agree"'),
+    );
+  });
+});
+
 describe('the tutorial', () => {
   const page = readFileSync('docs/first-protocol.md', 'utf8');
   const blocks = [...page.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, text = '']) => text);

@@ -7,7 +7,7 @@ import type { ProtocolOptions } from '../../../src/testing/scenario/protocol.ts'
 /** Starts a node, and lets the message `go` take it to a state with this config. */
 function enter(busy: object) {
   const node = createMachine({
-    context: () => ({ list: [], set: new Set() }),
+    context: () => ({ list: [], set: new Set(), frozen: Object.freeze({ list: [] }) }),
     initial: 'idle',
     states: { idle: { on: { go: 'busy' }, after: { 50: 'busy' } }, busy },
   });
@@ -17,6 +17,11 @@ function enter(busy: object) {
     input: { id: 'n1', nodes: ['n1'], stored: {} },
   });
   return stepNode(definition, state, { type: 'message', src: 'c1', body: { type: 'go' } });
+}
+
+class Tally {
+  #count = 0;
+  add = () => ++this.#count;
 }
 
 let counter = 0;
@@ -40,6 +45,20 @@ it.each([
   ['puts a value that is not JSON into the durable field', { entry: assign({ list: new Map() }) }],
   ['changes its context', { entry: assign({ size: ({ context }) => context.list.push(1) }) }],
   ['changes its context or an event', { entry: assign({ set: ({ context }) => context.set.add(1) }) }],
+  [
+    'changes its context or an event in place',
+    { entry: assign({ size: ({ context }) => context.frozen.list.push(1) }) },
+  ],
+  [
+    'is not deterministic, because it uses performance.now',
+    { entry: assign({ late: () => performance.now() > 0 }) },
+  ],
+  ['has an action that returns a promise', { entry: async () => JSON.parse('') }],
+  ['keeps a function', { entry: assign({ callback: () => () => 1 }) }],
+  ['keeps an instance of Uint8Array', { entry: assign({ clock: () => new Uint8Array(3) }) }],
+  ['keeps an instance of Tally', { entry: assign({ votes: () => new Tally() }) }],
+  ['sets the durable field "list" to undefined', { entry: assign({ list: undefined }) }],
+  ['throws: Infinite loop', { initial: 'a', states: { a: { always: 'b' }, b: { always: 'a' } } }],
 ])('names the state and the event when a chart %s', (problem, state) => {
   expect(() => enter(state)).toThrow(`n1, in state "idle" on event "go": the chart ${problem}`);
 });
