@@ -88,8 +88,8 @@ describe('a small chart', () => {
       `import { always, eventually, protocol } from 'actorum/testing';
       import { assign, createMachine, emit } from 'xstate';
       const outside = new Set();
-      const reply = (fields) => emit(({ event: { src, type, msg_id } }) =>
-        ({ type: 'send', dest: src, body: { type: type + '_ok', in_reply_to: msg_id, ...fields?.() } }));
+      const reply = (fields) => emit(({ context, event: { src, type, msg_id } }) =>
+        ({ type: 'send', dest: src, body: { type: type + '_ok', in_reply_to: msg_id, ...fields?.(context) } }));
       export default protocol({ node: createMachine({ ${config} }), ${options} });`,
     );
 
@@ -117,6 +117,20 @@ describe('a small chart', () => {
       "workload: 'broadcast'",
     );
     expect(await sim(`${file} --seed 1`)).toMatchObject(ending(1, '"read": the chart is not deterministic'));
+  });
+
+  it('sends no reply before its durable fields are on disk', async () => {
+    const file = saveChart(
+      'ids',
+      `context: ({ input: { id, stored } }) => ({ id, count: 0, ...stored }),
+      on: { generate: { actions: [
+        assign({ count: ({ context }) => context.count + 1 }),
+        reply(({ id, count }) => ({ id: [id, count] })),
+      ] } }`,
+      "workload: 'unique-ids', durable: ['count']",
+    );
+    const options = '--seed 1 --nemesis kill@2 --sync-ms 200 --time-limit 5';
+    expect(await sim(`${file} ${options}`)).toMatchObject({ status: 0 });
   });
 
   it('fails the check with a reply that its workload does not allow', async () => {
