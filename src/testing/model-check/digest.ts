@@ -140,7 +140,7 @@ function foldObject(value: object): void {
 function foldExactly(value: object): void {
   mix(10);
   fold(Object.getPrototypeOf(value)?.constructor.name);
-  if (value instanceof Date) fold(value.getTime());
+  if ('toJSON' in value && typeof value.toJSON === 'function') fold(value.toJSON());
   if (value instanceof Error || value instanceof RegExp) fold(String(value));
   fold(value instanceof Map || value instanceof Set ? [...value] : Object.entries(value));
 }
