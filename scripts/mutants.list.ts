@@ -501,8 +501,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a keep-alive only reads its lease',
     file: 'src/server/etcd/methods.ts',
-    search: 'member.renew(String(ID))',
-    replace: "member.request({ type: 'read_lease', id: String(ID) }).then(({ outcome }) => outcome.ttlMs)",
+    search: 'member.renew(String(id))',
+    replace: "member.request({ type: 'read_lease', id: String(id) }).then(({ outcome }) => outcome.ttlMs)",
     test: 'test/server/guarantees/all-interfaces.test.ts',
     title: 'a renewed lease outlives its TTL',
   },
