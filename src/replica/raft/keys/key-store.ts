@@ -69,7 +69,7 @@ export class KeyStore {
   /** How many large values the operation in progress has stored. */
   #contents = 0;
   /** The revision of the operation in progress. */
-  #index = 0;
+  #writeRevision = 0;
 
   /** @param historyBytes the size of the history; 0 for none */
   constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>, spanKeys = SPAN_KEYS) {
@@ -108,7 +108,7 @@ export class KeyStore {
   *apply(op: Change, index: number): Sliced<Outcome> {
     // An entry must not pause once its writes are visible, so this work is left from the one before.
     if (this.#spans.needsSplit) yield* this.#spans.split();
-    this.#index = index;
+    this.#writeRevision = index;
     this.#contents = 0;
     const outcome = yield* this.#dispatch(op);
     this.watches.publish();
@@ -156,7 +156,7 @@ export class KeyStore {
     const before = this.#items.peek<KeyItem>(name);
     const replaced = contentOf(before);
     if (replaced !== undefined) this.#items.set(CONTENTS + replaced, undefined);
-    this.#index = revision;
+    this.#writeRevision = revision;
     this.#contents = position;
     this.#replace(name, before, item);
     runToEnd(this.#spans.split());
@@ -196,11 +196,12 @@ export class KeyStore {
         return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op) };
       case 'delete':
         return (
-          this.deleted.check([[nameOfKey(op.key), null]], op) ?? this.#registers.perform(op, this.#index)
+          this.deleted.check([[nameOfKey(op.key), null]], op) ??
+          this.#registers.perform(op, this.#writeRevision)
         );
       default:
         if (op.type === 'write' && op.lease != null && !this.leases.has(op.lease)) return LEASE_NOT_FOUND;
-        return this.#registers.perform(op, this.#index);
+        return this.#registers.perform(op, this.#writeRevision);
     }
   }
 
@@ -222,7 +223,7 @@ export class KeyStore {
     const setting = {
       keys: this.#viewLive(),
       leases: this.leases,
-      revision: this.#index,
+      revision: this.#writeRevision,
       format: JSON_RESULT,
       maxDeletions: this.deleted.countFitting(transaction),
     };
@@ -238,7 +239,12 @@ export class KeyStore {
     if (refusal !== null) return refusal;
     const work = this.#writeAll(writes);
     if (writes.length <= 1) runToEnd(work);
-    else yield* this.#history.isolate(this.#index, writes, this.#spans.isolate(this.#items.isolate(work)));
+    else
+      yield* this.#history.isolate(
+        this.#writeRevision,
+        writes,
+        this.#spans.isolate(this.#items.isolate(work)),
+      );
     return null;
   }
 
@@ -252,7 +258,7 @@ export class KeyStore {
 
   *#compact({ revision }: CompactOperation): Sliced<Outcome> {
     const history = this.#history;
-    if (revision === 'all') yield* history.release(this.#index);
+    if (revision === 'all') yield* history.release(this.#writeRevision);
     else {
       const refusal = checkRevision(revision, history.compacted + 1, this.revision);
       if (refusal !== null) return refusal;
@@ -263,9 +269,10 @@ export class KeyStore {
 
   #write(bytes: Bytes, state: KeyValue | null, stored?: KeyItem): void {
     const key = bytesToText(bytes);
-    if (state === null) return void this.#registers.perform({ type: 'delete', key }, this.#index, stored);
+    if (state === null)
+      return void this.#registers.perform({ type: 'delete', key }, this.#writeRevision, stored);
     const { value, encoding, lease } = state;
-    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#index, stored);
+    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#writeRevision, stored);
   }
 
   /** A register keeps the very value that it is given, so no value needs a deep comparison. */
@@ -287,7 +294,7 @@ export class KeyStore {
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
     if (after === undefined) this.deleted.add(key);
     this.#history.record(
-      this.#index,
+      this.#writeRevision,
       key,
       before,
       Number(before === undefined) - Number(after === undefined),
@@ -312,7 +319,7 @@ export class KeyStore {
     const bytes = sizeOf(item);
     if (bytes <= INLINE_BYTES) return item;
     const [written, value, created, version, lease = null, encoding = null] = item;
-    const digits = this.#index.toString(36);
+    const digits = this.#writeRevision.toString(36);
     const id = [digits.length.toString(36), digits, '/', this.#contents].join('');
     this.#contents += 1;
     this.#items.add(CONTENTS + id, [0, value] satisfies ContentItem);
