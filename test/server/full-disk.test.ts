@@ -334,6 +334,48 @@ it('actors that grow without requests wait before the disk is full, and go on af
   await expect.poll(() => pagesOf('a'), PATIENCE).toBeGreaterThan(pages);
 });
 
+it.runIf(SOAK).for([1, 40])(
+  'a disk full of histories accepts only deletions that it can record (actors: %i)',
+  async (count, { skip }) => {
+    const cluster = await EmbeddedCluster.plan([]);
+    const root = mountSmallDisk(cluster, 'n1', 64) ?? skip('this user may not mount a file system');
+    const diary = setup({}).createMachine({
+      meta: { history: 100_000 },
+      context: { text: '' },
+      on: { WRITE: { actions: assign({ text: ({ event }) => event.text }) } },
+    });
+    const options = { dataDir: join(root, 'n1'), http: '127.0.0.1:0', logLevel: 'silent' } as const;
+    let node = await startNode({ ...options, actors: { diary } });
+    onTestFinished(() => node.stop());
+    const paths = Array.from({ length: count }, (_, number) => `/actors/diary/${'d'.repeat(200)}${number}`);
+    let steps = 0;
+    const write = async () => {
+      for (let text = ''; !text.includes('writes are refused'); ) {
+        steps += 1;
+        const body = JSON.stringify({ type: 'WRITE', text: String(steps).padEnd(550, 'x') });
+        text = await readText(await sendPlainly(node.url + paths[steps % count], { method: 'POST', body }));
+      }
+    };
+    await Promise.all(Array.from({ length: 32 }, write));
+    const other = join(root, 'other');
+    writeFileSync(other, Buffer.alloc(availableBytes(root) - MIB));
+    await setTimeout(2000);
+
+    const deleteAll = async () => {
+      const answers = await Promise.all(paths.map((path) => ask(node.url, 'DELETE', path)));
+      return answers.find(({ status }) => status !== 200 && status !== 404)?.text;
+    };
+    expect(await deleteAll()).toMatch(/no room to record.*"applied":false/);
+    await node.stop();
+    node = await startNode({ ...options, actors: { diary } });
+    // Small actors make room for each other. A single one needs a larger disk.
+    if (count === 1) spawnSync('mount', ['-o', 'remount,size=96m', root]);
+    await expect.poll(deleteAll, PATIENCE).toBeUndefined();
+    rmSync(other);
+    await expect.poll(async () => (await ask(node.url, 'PUT', '/kv/a', VALUE)).status, PATIENCE).toBe(200);
+  },
+);
+
 it('a node of the conflict store refuses writes before its disk is full', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);
   if (mountSmallDisk(cluster, 'n1') === null) skip('this user may not mount a file system');

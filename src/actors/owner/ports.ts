@@ -28,6 +28,8 @@ export type OwnerHost = {
    * store cannot measure its free space.
    */
   lacksSpace?(): boolean;
+  /** Reserves the disk space that records the deletion of an actor or its dead letters. False if a disk lacks it. */
+  reserveDeletion?(name: string, type: 'remove' | 'discard'): boolean;
   /** Returns the wall-clock time in Unix milliseconds. All actor timers use this clock. */
   wallMs(): number;
   /** Schedules a call to `Owner.work`. The call must happen later, never from inside another `Owner` method. */

@@ -1,4 +1,5 @@
 import { ERROR } from '../../../machines/operations.ts';
+import { lastIndex } from '../../../machines/raft/log.ts';
 import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
@@ -36,7 +37,9 @@ export class Compactor {
   /** Forces a checkpoint if writes or deletions lack room, because none arrive then to trigger one. Call it every second. */
   tick(): void {
     const { use } = this.#watch;
-    const lacksRoom = use.isFull || this.#replica.state.keys.deleted.unsaved > roomForDeletions(use) / 2;
+    const { appliedIndex, keys } = this.#replica.state;
+    if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
+    const lacksRoom = use.isFull || keys.deleted.unsaved > roomForDeletions(use) / 2;
     if (!lacksRoom || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {

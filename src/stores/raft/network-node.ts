@@ -234,6 +234,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#gate.lacksSpace;
   }
 
+  protected override reserveDeletion(bytes: number): boolean {
+    return this.keys.deleted.reserve(bytes, this.#health.findDeletionLimit());
+  }
+
   protected override isStalled(): boolean {
     return this.#health.isStalled;
   }

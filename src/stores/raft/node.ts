@@ -160,6 +160,8 @@ export class ClusterNode implements NodeCore {
       notify,
       observer,
       lacksSpace,
+      reserveDeletion: (name: string, type: 'remove' | 'discard') =>
+        unlessDamaged(() => this.reserveDeletion(replica.state.tables.estimateDeletion(name, type))) ?? false,
       hasTrustedClock,
       wake: () => this.#endTurnSoon(),
     };
@@ -208,6 +210,11 @@ export class ClusterNode implements NodeCore {
   /** Reports whether a disk is too full for actor steps. Always false here; `NetworkNode` measures real disks. */
   protected lacksSpace(): boolean {
     return false;
+  }
+
+  /** Reserves disk space for the removal records of an actor. `NetworkNode` returns false if a disk lacks it. */
+  protected reserveDeletion(_bytes: number): boolean {
+    return true;
   }
 
   get #slicers(): readonly Slicer[] {

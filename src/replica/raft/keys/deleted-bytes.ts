@@ -10,6 +10,8 @@ type TotalItem = readonly [0, bytes: number];
 const PAGE_BYTES = 4096;
 /** A key is in its removal record and in that of its lease's index, first in the journal and then in the database. */
 const KEY_COPIES = 4;
+/** What a record takes besides the name of its actor. */
+const RECORD_BYTES = 48;
 
 /**
  * Counts the disk space that deletions need. A checkpoint writes a removal record for each deleted key before it frees
@@ -24,6 +26,8 @@ export class DeletedBytes {
   /** The total as of the latest checkpoint that has begun. */
   #flushed = 0;
   #saved = 0;
+  /** What the total will be after the deletions of actors that this leader has accepted. */
+  #reserved = 0;
 
   constructor(items: StateItems) {
     this.#items = items;
@@ -41,6 +45,23 @@ export class DeletedBytes {
 
   add(key: string): void {
     this.#total += estimateRemoval(key);
+  }
+
+  addBytes(bytes: number): void {
+    this.#total += bytes;
+  }
+
+  /** Accepts the deletion of an actor if it stays within the limit. Its log entry cannot be refused any more. */
+  reserve(bytes: number, limit = Number.POSITIVE_INFINITY): boolean {
+    const total = Math.max(this.#total, this.#reserved) + bytes;
+    if (total > limit) return false;
+    this.#reserved = total;
+    return true;
+  }
+
+  /** Drops the reservations of deletions that were never committed. Call it when all entries are applied. */
+  releaseReservations(): void {
+    this.#reserved = 0;
   }
 
   /** Returns how many deletions `check` accepts at most. */
@@ -77,6 +98,11 @@ export class DeletedBytes {
     this.#flushed = this.#total;
     this.settle();
   }
+}
+
+/** Estimates the space for removing neighbouring items, such as the steps of one actor. They share their pages. */
+export function estimateRemovals(name: string, count: number): number {
+  return PAGE_BYTES + count * KEY_COPIES * (RECORD_BYTES + name.length);
 }
 
 function estimateRemoval(key: string): number {
