@@ -95,7 +95,7 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
-    this.#inTurn(() => this.#write(batch)).then(
+    this.#inTurn(() => this.#writeWithRetry(batch)).then(
       () => done(null),
       (error: CommitError) => {
         if (error instanceof StorageError) return done({ kind: 'damaged', text: error.message });
@@ -129,6 +129,20 @@ export class LmdbEngine implements Engine<Bytes> {
     const result = this.#latest.then(work);
     this.#latest = result.catch(() => {});
     return result;
+  }
+
+  /**
+   * lmdb-js 3.5 keeps a list of unused pages in memory, and on rare occasions saves it with duplicates. Its own check then
+   * aborts the commit and drops that list, so the second attempt begins with the one in the file.
+   */
+  async #writeWithRetry(batch: readonly Put<Bytes>[]): Promise<void> {
+    try {
+      await this.#write(batch);
+    } catch (error) {
+      const code = await (error as CommitError).commitError?.catch((reason: NativeError) => reason.code);
+      if (code !== MDB_BAD_TXN) throw error;
+      await this.#write(batch);
+    }
   }
 
   async #write(batch: readonly Put<Bytes>[]): Promise<void> {
@@ -193,6 +207,8 @@ const OPTIONS: RootDatabaseOptions & { overlappingSync: boolean; noSubdir: boole
 
 /** Error codes for a lack of space: of the device, the quota, the file size limit, and LMDB's map. */
 const FULL: ReadonlySet<number | undefined> = new Set([28, 122, 27, -30792]);
+
+const MDB_BAD_TXN = -30782;
 
 const NO_ROOM: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
 
