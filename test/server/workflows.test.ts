@@ -1,5 +1,5 @@
 import { AsyncResource, createHook } from 'node:async_hooks';
-import { EventEmitter } from 'node:events';
+import { EventEmitter, on as iterate } from 'node:events';
 import { request } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
@@ -212,40 +212,33 @@ describe('events', () => {
     expect((await actor.history()).at(-1)?.emitted).toMatchObject([{ batch: [1, 2] }]);
   });
 
-  it.each(['an action', 'each attempt'])(
-    'a stopped attempt sends nothing through a variable that %s sets',
-    async (setter) => {
-      let parent: Any;
-      const waiting: ((value?: unknown) => void)[] = [];
-      const src = fromPromise(async ({ input, signal }: Any) => {
-        const attempt = waiting.length;
-        const answer = () => parent.send({ type: 'ROWS', rows: [attempt] });
-        if (setter === 'each attempt') parent = input;
-        if (attempt === 0) signal.addEventListener('abort', answer);
-        await new Promise((resolve) => waiting.push(resolve));
-        answer();
-      });
-      const entry = ({ self }: Any) => {
-        parent = self;
-      };
-      // An executor process has such a hook. Node.js 24 does not report the running promise without one.
-      const hook = createHook({ init() {} }).enable();
-      onTestFinished(() => void hook.disable());
-      const { actor, reaches } = await serve(
-        machine({
-          entry,
-          invoke: { src, input: ({ self }: Any) => self },
-          on: { ROWS: { actions: collect } },
-        }),
-      );
-      await actor.pause();
-      await actor.resume();
-      await expect.poll(() => waiting.length, PATIENT).toBe(2);
-      for (const resume of waiting) resume();
-      await reaches({ invocations: [] });
-      expect((await actor.getSnapshot())?.context.got).toEqual([1]);
-    },
-  );
+  it('a stopped attempt sends nothing through a variable that an action sets', async () => {
+    let parent: Any;
+    const waiting: ((value?: unknown) => void)[] = [];
+    const src = fromPromise(async ({ signal }) => {
+      const attempt = waiting.length;
+      const answer = () => parent.send({ type: 'ROWS', rows: [attempt] });
+      if (attempt === 0) signal.addEventListener('abort', answer);
+      await new Promise((resolve) => waiting.push(resolve));
+      answer();
+    });
+    const entry = ({ self }: Any) => {
+      parent = self;
+    };
+    const { actor, reaches } = await serve(
+      machine({
+        entry,
+        invoke: { src },
+        on: { ROWS: { actions: collect } },
+      }),
+    );
+    await actor.pause();
+    await actor.resume();
+    await expect.poll(() => waiting.length, PATIENT).toBe(2);
+    for (const resume of waiting) resume();
+    await reaches({ invocations: [] });
+    expect((await actor.getSnapshot())?.context.got).toEqual([1]);
+  });
 
   it('live work sends from the listener of a connection that a stopped attempt has opened', async () => {
     const listeners: (() => void)[] = [];
@@ -263,6 +256,58 @@ describe('events', () => {
     await expect.poll(() => listeners.length, PATIENT).toBe(2);
     for (const listener of listeners) connection?.runInAsyncScope(listener);
     await reaches({ context: { got: [1] } });
+  });
+
+  it('a retry sends from the listener of a read loop that the failed attempt has started', async () => {
+    const socket = new EventEmitter();
+    let listener: ((rows: number[]) => void) | undefined;
+    let loop: Promise<void> | undefined;
+    const read = async () => {
+      for await (const rows of iterate(socket, 'data')) listener?.(rows);
+    };
+    const src = fromPromise(async ({ input }: Any) => {
+      if (loop === undefined) {
+        loop = read();
+        throw new Error('try again');
+      }
+      await new Promise((resolve) => {
+        listener = (rows) => resolve(input.send({ type: 'ROWS', rows }));
+        socket.emit('data', 1);
+      });
+    });
+    // An executor process has such a hook. Node.js 24 does not report the running promise without one.
+    const hook = createHook({ init() {} }).enable();
+    onTestFinished(() => void hook.disable());
+    const config = {
+      meta: { sources: { src: { retries: 1, backoffMs: 1 } } },
+      invoke: { src: 'src', input: ({ self }: Any) => self },
+      on: { ROWS: { actions: collect } },
+    };
+    const { actor, reaches } = await serve(machine(config, { src }));
+    await reaches({ invocations: [] });
+    expect((await actor.getSnapshot())?.context.got).toEqual([1]);
+  });
+
+  it('a callback receives and sends the snapshot of a machine', async () => {
+    const src = fromCallback(({ sendBack, receive }) =>
+      receive(({ snapshot }: Any) => sendBack({ type: 'SEEN', snapshot })),
+    );
+    const child = machine({ id: 'child', initial: 'open', states: { open: {} } });
+    const show = ({ system }: Any) => ({ type: 'SHOW', snapshot: system.get('child').getSnapshot() });
+    const { actor, reaches } = await serve(
+      machine({
+        invoke: [
+          { id: 'echo', src },
+          { systemId: 'child', src: child },
+        ],
+        on: {
+          ASK: { actions: sendTo('echo', show) },
+          SEEN: { actions: assign({ isOpen: ({ event }: Any) => event.snapshot.matches('open') }) },
+        },
+      }),
+    );
+    await actor.send({ type: 'ASK' });
+    await reaches({ context: { isOpen: true } });
   });
 
   it.each(['a timeout', 'a pause'])('an attempt sends nothing after %s', async (reason) => {

@@ -141,12 +141,11 @@ export class Attempts {
   /**
    * Reports whether the running code may send an event through a ref, which it may have found in a module's variable.
    * It logs each refusal.
-   * @param name the actor whose step or attempt has made the ref
-   * @param holder that attempt, if it was one
+   * @param name the actor whose step or finished attempt has made the ref
    */
-  admitEvent(name: string, event: AnyEventObject, holder?: Attempt): boolean {
+  admitEvent(name: string, event: AnyEventObject): boolean {
     const caller = this.#host.sandbox.findCaller();
-    if (caller === undefined || !isLateSender(caller, name, holder)) return true;
+    if (caller === undefined || !isLateSender(caller, name)) return true;
     const { order } = caller.attempt as Attempt;
     const advice = 'if a shared connection calls live code there, wrap that listener in AsyncResource.bind';
     this.#complain(
@@ -206,7 +205,8 @@ export class Attempts {
         attempt.isMuted = true;
         return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
       }
-      if (!this.admitEvent(name, event, attempt)) return;
+      // A running attempt may send in any async context, such as that of a queue which an earlier attempt has started.
+      if (attempt.outcome !== undefined && !this.admitEvent(name, event)) return;
       // A callback actor may run for days, so each event that it sends starts a new trace.
       context.sendLater(
         sender,
@@ -345,14 +345,10 @@ function isAbandoned(attempt: Attempt): boolean {
  * Reports whether an abandoned attempt is the sender of an event. Its async context alone does not show that: a shared
  * connection that the attempt has opened calls the listeners of live work in that context too.
  */
-function isLateSender(caller: AsyncCaller, name: string, holder: Attempt | undefined): boolean {
+function isLateSender(caller: AsyncCaller, name: string): boolean {
   const attempt = caller.attempt as Attempt;
   if (!isAbandoned(attempt)) return false;
-  const isOwnActor = attempt.order.name === name;
-  const isOwnCode = attempt.source.isPromise && caller.isContinuation;
-  if (holder === undefined || holder.outcome !== undefined) return isOwnActor || isOwnCode;
-  // A retry has put its own ref into the variable from which the earlier attempt reads.
-  return isOwnActor && isOwnCode && holder.order.child.id === attempt.order.child.id;
+  return attempt.order.name === name || (attempt.source.isPromise && caller.isContinuation);
 }
 
 /** Builds the XState event that resolves or rejects an invoked child with the given result. */

@@ -1,5 +1,6 @@
 import { isError, isRejection, markRejection } from './error-fields.ts';
 import { type Codec, hasOnlyPublicFields, type Refs } from './values.ts';
+import { isDefinition } from './xstate-internals.ts';
 
 /** What one object held at the time of a capture. */
 type Contents = {
@@ -62,11 +63,11 @@ export class Capture<T> {
     return copies.get(this.#value) as T;
   }
 
-  /** Errors are not searched: they often carry the client or the request that has failed. */
+  /** Errors are not searched: they often carry the client or the request that has failed. Machines never change. */
   #findProblem(): string | undefined {
     const values = new Set<unknown>([this.#value]);
     for (const value of values) {
-      if (!isData(value) || isError(value) || isRejection(value)) continue;
+      if (!isData(value) || isError(value) || isRejection(value) || isDefinition(value)) continue;
       const contents = this.#contents.get(value);
       if (contents === undefined && !isHandle(value))
         return `has an instance of ${value.constructor?.name}, whose state cannot be copied; use plain data, give the class encode and decode in meta.classes, or share the instance as a function that returns it`;
