@@ -9,7 +9,7 @@ import { connect } from '../../src/client/index.ts';
 import { startNode } from '../../src/server/index.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
-import { SOAK } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/ports.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { readText, sendPlainly } from './plain-request.ts';
@@ -127,7 +127,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
 });
 
 // The history of keys holds a copy of each deleted value, which a checkpoint once wrote before it freed the original.
-it.for(['leader', 'follower'])(
+it.for([...soakOnly('leader'), 'follower'])(
   'a %s on a full disk survives the deletion of more than its reserve in one entry',
   async (role, { skip }) => {
     const cluster = await EmbeddedCluster.plan(['n1', 'n2']);

@@ -87,7 +87,7 @@ it.each(Array.from({ length: SOAK ? 4 * MORE : 1 }, (_, seed) => seed))(
     node.start();
     const name = () => prng.pick(PREFIXES) + prng.below(60);
     let frozen: { items: ReturnType<StateItems['freeze']>; model: Model } | null = null;
-    for (let round = 0; round < 150; round += 1) {
+    for (let round = 0; round < (SOAK ? 150 : 60); round += 1) {
       const { items, model, engine, disk } = node;
       for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
         const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];

@@ -18,6 +18,7 @@ import { Tracer } from '../../../src/trace/tracer.ts';
 import { StatelySender } from '../../../src/ui/inspect/stately.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { runCommand } from '../../support/command.ts';
+import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { HEADER } from './run.ts';
 
@@ -253,7 +254,7 @@ describe('a cluster with --inspect-url', () => {
     expect(messages.some(({ snapshot }) => snapshot?.status === 'stopped')).toBe(true);
   });
 
-  it('is sent by test', async () => {
+  it.runIf(SOAK)('is sent by test', async () => {
     const { url, connections } = await listen(0);
     const store = mkdtempSync(join(tmpdir(), 'actorum-stately-'));
     onTestFinished(() => rmSync(store, { recursive: true }));
