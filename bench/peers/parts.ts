@@ -158,6 +158,7 @@ async function storeRows(
 ): Promise<void> {
   for (const [what, workload] of Object.entries(workloads)) {
     progress(`${name}, ${what}`);
+    bench.system.fillFileCache();
     // The background work of the previous row should not count for this one.
     await sleep(1500);
     bench.add({ system: name, what, ...(await measureWorkload(bench.system, cluster, workload)) });

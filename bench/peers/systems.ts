@@ -163,6 +163,14 @@ export class System {
     return blocks.reduce((sum, count) => sum + count, 0) * 512e-6;
   }
 
+  /** Reads the nodes' databases. Some hosts evict idle pages from the file cache, and a row would then measure the disk. */
+  fillFileCache(): void {
+    const databases = readdirSync(this.#dir, { recursive: true, encoding: 'utf8' }).filter((file) =>
+      /\/(db|data\.mdb)$/.test(file),
+    );
+    execFileSync('cat', databases, { cwd: this.#dir, stdio: 'ignore' });
+  }
+
   removeData(node: string): Promise<void> {
     return rm(join(this.#dir, node), { recursive: true });
   }
