@@ -15,7 +15,7 @@ const COPIED = ['package.json', 'tsconfig.json', 'src', 'machines', 'scripts', '
 const MIGRATION = "alter table actor_rows add column note text not null default '';\n";
 
 /** @param isNext the expression that decides whether to write the next format */
-function listEdits(isNext: string): readonly Edit[] {
+export function listEdits(isNext: string): readonly Edit[] {
   const mark = (text: string) => `(${isNext} ? 'next:' : '') + ${text}`;
   const unmark = ".replace(/^next:/, '')";
   return [
@@ -25,13 +25,13 @@ function listEdits(isNext: string): readonly Edit[] {
     // Messages between nodes.
     [
       'src/transport/connection.ts',
-      'this.#writer.write(message);',
+      'this.#writer.write(typeof message',
       `if (typeof message === 'string') message = ${mark('message')}; $&`,
     ],
-    ['src/transport/connection.ts', "if (line.text.startsWith('{'))", `line.text = line.text${unmark}; $&`],
+    ['src/transport/connection.ts', 'if (line.packed !== undefined ||', `line.text = line.text${unmark}; $&`],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const most = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
-    ['src/storage/records.ts', 'this.#decoder.decode(json)', `$&${unmark}`],
+    ['src/protocol/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
     // The log entries of actors.
     [
       'machines/durable/encoding.ts',
