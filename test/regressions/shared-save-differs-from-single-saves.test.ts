@@ -47,7 +47,7 @@ async function collect(
 }
 
 it('delivers an event to a callback before the next result can change its payload', async () => {
-  const { notified } = await collect(({ item, list, context, enqueue }) => {
+  const { owner, notified } = await collect(({ item, list, context, enqueue }) => {
     if (item === 0) enqueue.spawnChild('listen', { id: 'listen' });
     if (item === 4) {
       enqueue.assign({ list });
@@ -56,6 +56,8 @@ it('delivers an event to a callback before the next result can change its payloa
     if (item === 5) context.list.push(item);
   });
   expect(notified).toEqual([4]);
+  // The creation, and the steps that end with the results 0, 4 and 9.
+  expect(owner.committed).toHaveLength(4);
 });
 
 it('starts a promise that the next result cancels', async () => {

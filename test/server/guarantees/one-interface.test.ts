@@ -261,6 +261,9 @@ describe('gRPC', () => {
     await sleepActive(WINDOW_MS);
     cluster.nodes.heal();
     await etcdOf('n3').call('kv/range', { key });
+    // These writes enter the log behind that of the cancelled call.
+    for (const value of ['1', '2'])
+      await etcdOf('n3').call('kv/put', { key: btoa('barrier'), value: btoa(value) });
     const rival = clientOf(['n1']).lock('retried', LONG);
     expect(await Promise.race([rival, sleepActive(WINDOW_MS)])).toBeUndefined();
     expect((await etcd.call('kv/range', { key })).count).toBe('1');
