@@ -16,8 +16,8 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   // Few young objects survive. Helper threads then cost more than they save, and a pause waits for the slowest one.
   setFlagsFromString('--no-parallel-scavenge');
   // Otherwise every 64 MiB of buffers start a full collection, and each further buffer or HTTP/2 frame marks for 5 ms.
-  // One turn then marks the whole heap, which deposes a leader with a long log. Earlier versions lack the option.
-  if (process.versions.v8.startsWith('13.'))
+  // One turn then marks the whole heap, which deposes a leader with a long log. Node 24 to 26 have the option.
+  if (['13', '14'].includes(process.versions.v8.slice(0, 2)))
     setFlagsFromString('--external-memory-accounted-in-global-limit');
   // By default, the heap may grow to four times its live size between two collections. Steps promote so much
   // that a limit of 70 % would cost a tenth of the throughput.
