@@ -529,7 +529,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a cancelled waiter releases the lock that its retry holds',
     file: 'src/server/etcd/locks.ts',
     search: "compare(own.key, 'written', own.written)",
-    replace: 'isQueued',
+    replace: "compare(own.key, 'created', own.created)",
     test: 'test/server/guarantees/one-interface.test.ts',
     title: 'a retry has won',
   },
