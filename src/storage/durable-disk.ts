@@ -210,7 +210,9 @@ export class DurableDisk<V> implements Disk {
     this.#isSyncRequested = false;
     this.#expectsSync = false;
     this.#committing = draft;
-    if (this.#timers !== null && draft.entries > 0) {
+    // The journal takes removals much faster than the database, and each scan must pass those in between.
+    const isBehind = this.#timers !== null && this.#engine.isBehind === true;
+    if (this.#timers !== null && (draft.entries > 0 || isBehind)) {
       this.#isBusy = true;
       this.#timers.set('idle disk', BUSY_MS, this.#onIdle);
     }
@@ -220,7 +222,8 @@ export class DurableDisk<V> implements Disk {
       this.#isScrubbed = null;
       this.#contents.endScrub();
     }
-    const taken = this.#failing(() => this.#garbage.take(REMOVALS_MAX * this.#contents.slicesIn(draft)));
+    const maxRemovals = isBehind ? 0 : REMOVALS_MAX * this.#contents.slicesIn(draft);
+    const taken = this.#failing(() => this.#garbage.take(maxRemovals));
     if (taken === undefined || this.#failure !== null) return;
     const removals = Array.from(taken, (key): Put<V> => [key, null]);
     const { puts, head } = this.#contents.close(draft, removals, this.#isFirst);

@@ -20,6 +20,8 @@ export type Put<V> = readonly [key: Key, value: V | null];
 
 /** A read of a range throws `StorageError` rather than return a damaged key, or miss a record because of one. */
 export type Engine<V> = {
+  /** True while committed records pile up in memory. Work that can wait should add none. */
+  readonly isBehind?: boolean;
   get(key: Key): V | null;
   /** The record with the greatest key in [from, to); null if there is none. It may read all keys of the range. */
   last(from: Key, to: Key): readonly [key: Key, value: V] | null;

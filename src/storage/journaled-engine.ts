@@ -120,6 +120,10 @@ export class JournaledEngine implements Engine<Bytes> {
     return this.#topBytes + this.#foldingBytes;
   }
 
+  get isBehind(): boolean {
+    return this.#standby === null && this.#top.size >= FOLD_RECORDS / 2;
+  }
+
   get(key: Key): Bytes | null {
     return this.#reads.get(key);
   }

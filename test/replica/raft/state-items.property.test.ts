@@ -150,3 +150,32 @@ it('a damaged record is reported by a read and by the scrubber', () => {
   expect(() => node.items.get('a')).toThrow('state item "a"');
   expect([...reported, node.disk.scrub(10)]).toMatchObject([{ kind: 'damaged' }, { kind: 'damaged' }]);
 });
+
+it('leave their garbage while the engine is behind, and remove it afterwards without a further write', () => {
+  const node = new Node();
+  node.start();
+  const engine = Object.assign(node.engine, { isBehind: true });
+  let fire = () => {};
+  node.disk.pace({
+    set(_name, _ms, callback) {
+      fire = callback;
+    },
+    clear() {},
+  });
+  const countRecordsAtRest = () => {
+    for (let turn = 0; turn < 20; turn += 1) {
+      while (engine.complete());
+      const due = fire;
+      fire = () => {};
+      due();
+    }
+    return [...engine.keys(allOf('S').from, allOf('S').to)].length;
+  };
+  for (const version of [1, 2]) {
+    node.items.set('a', version);
+    node.checkpoint();
+    expect(countRecordsAtRest()).toBe(version);
+  }
+  engine.isBehind = false;
+  expect(countRecordsAtRest()).toBe(1);
+});
