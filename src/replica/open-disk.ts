@@ -1,5 +1,5 @@
 import { hasHandler, type Workload } from '../../machines/workloads.ts';
-import { NamedTimers, pause, wallMs } from '../host/clock.ts';
+import { monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
 import { ClusterFormat } from '../protocol/format.ts';
@@ -18,7 +18,7 @@ import type { NodeOptions } from './replica.ts';
 type DataKind = Workload | `the protocol ${string}`;
 
 /** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
-const SCRUB = { records: 500, pauseMs: 20 } as const;
+const SCRUB = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
 
 /** The space that a data directory takes on its file system. */
 export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
@@ -90,7 +90,10 @@ export async function directoryStorage(
     let result: boolean | DiskFailure = true;
     while (result === true) {
       await pause(SCRUB.pauseMs);
-      result = !isClosed && opened.scrub(SCRUB.records);
+      // A record that is not in the file cache takes a hundred times as long, so a slice ends by the clock.
+      const endMs = monotonicMs() + SCRUB.sliceMs;
+      do result = !isClosed && opened.scrub(SCRUB.records);
+      while (result === true && monotonicMs() < endMs);
     }
     if (result !== false) warn(`${path}: ${result.text}`);
   }
