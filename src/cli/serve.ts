@@ -262,7 +262,8 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
   // A gRPC call allocates about as much as a step.
-  tuneHeap(options.actors.length > 0 || options.etcd !== null ? 'actors' : 'keys');
+  if (options.actors.length > 0) tuneHeap('actors');
+  else tuneHeap(options.etcd === null ? 'keys' : 'grpc');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   // Without such files, SIGHUP keeps its default, so that closing a terminal ends the node.

@@ -3,8 +3,8 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { freshSeed } from './entropy.ts';
 
 /** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
-const YOUNG_BYTES = { actors: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
-const GROWTH_PERCENT = { actors: 200, keys: 40 } as const;
+const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
+const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
