@@ -1,7 +1,8 @@
 import sortedBtree from 'sorted-btree';
 
 /** The package is CommonJS. Node gives its whole `exports` as the default, and other loaders give the class. */
-const BTree = (sortedBtree.default ?? sortedBtree) as typeof sortedBtree.default;
+type DefaultExport<T> = T extends { default: infer Class } ? Class : T;
+const BTree: DefaultExport<typeof sortedBtree> = sortedBtree.default ?? sortedBtree;
 
 /** A map in the order of the code units of its keys. `clone` takes constant time. */
 export type SortedMap<V> = InstanceType<typeof BTree<string, V>>;
