@@ -247,6 +247,8 @@ describe.runIf(SOAK)('a member that has no room for a snapshot beside its old st
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
     const root = mountSmallDisk(cluster, 'n3', 64) ?? skip('this user may not mount a file system');
+    // Otherwise the leader may retain the entries that n3 misses, and those fit on its disk.
+    cluster.settings = { trailingEntries: 0, retainedBytes: 0 };
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
