@@ -1,5 +1,6 @@
 import type { AnyMachineSnapshot, AnyStateMachine, ContextFrom, EventFromLogic, SnapshotFrom } from 'xstate';
 import type { JsonEvent } from '../../../machines/operations.ts';
+import { MAELSTROM_WORKLOADS } from '../../../machines/workloads.ts';
 import type { NodeDefinition } from '../../maelstrom/protocol/step.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { messageOf } from '../../util/format.ts';
@@ -9,25 +10,11 @@ import { outcomeBy } from '../workloads/maelstrom.ts';
 import type { Call, Workload } from '../workloads/workload.ts';
 import type { Claim } from './properties.ts';
 
-/** Maelstrom's workloads. */
-export const PROTOCOL_WORKLOADS = [
-  'echo',
-  'unique-ids',
-  'broadcast',
-  'g-set',
-  'g-counter',
-  'pn-counter',
-  'kafka',
-  'lin-kv',
-  'txn-list-append',
-  'txn-rw-register',
-] as const;
-
 /**
  * The name of one of Maelstrom's workloads.
  * @useDeclaredType
  */
-export type ProtocolWorkload = (typeof PROTOCOL_WORKLOADS)[number];
+export type ProtocolWorkload = (typeof MAELSTROM_WORKLOADS)[number];
 
 /** The options of `protocol`. */
 export type ProtocolOptions<M extends AnyStateMachine> = {
@@ -69,7 +56,7 @@ export function defineProtocol(options: object): ProtocolDefinition {
   const unknown = Object.keys(options).find((name) => !FIELDS.includes(name));
   if (unknown !== undefined)
     throw new UsageError(`protocol() has no field "${unknown}"`, `it takes ${inWords(FIELDS, 'and')}`);
-  if (workload !== null) oneOf('"workload" of protocol()', workload, PROTOCOL_WORKLOADS);
+  if (workload !== null) oneOf('"workload" of protocol()', workload, MAELSTROM_WORKLOADS);
   if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
     refuse('durable', "a list of context fields, such as ['ballot']");
   if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))
