@@ -1,5 +1,5 @@
 import { AsyncResource, createHook } from 'node:async_hooks';
-import { EventEmitter, on as iterate } from 'node:events';
+import { EventEmitter, on as iterate, once } from 'node:events';
 import { request } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
@@ -18,8 +18,10 @@ import {
 import { RICH_JSON } from '../../src/protocol/rich-json.ts';
 import type { Authorize, NodeOptions } from '../../src/server/index.ts';
 import { Point } from '../actors/random-system.ts';
+import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { ownNodes } from './own-nodes.ts';
+import { readText } from './plain-request.ts';
 
 /** Children, callbacks, retries and exports across restarts and deploys. The conformance suite repeats this file. */
 
@@ -29,6 +31,8 @@ ignoreStalls();
 type Any = any;
 
 const PATIENT = { timeout: 60_000, interval: 20 };
+const MIB = 1024 * 1024;
+const TOO_LARGE = expect.stringContaining(`the limit is ${128 * MIB} bytes`);
 const range = (length: number) => [...Array(length).keys()];
 const machine = (config: Any, actors: Any = {}): AnyStateMachine =>
   createMachine({ id: 't', ...config }, { actors });
@@ -505,6 +509,43 @@ describe('exports', () => {
     expect([await put(input), await put(input, { denied: 'yes' }), await put({})]).toEqual([429, 403, 201]);
     for (const upload of uploads) upload.destroy();
     await expect.poll(() => put(input), PATIENT).toBe(400);
+  });
+
+  it('an import that announces more than 128 MiB is refused before its body is sent', async () => {
+    const { urls } = await serve(machine({}));
+    const headers = { 'content-length': 128 * MIB + 1 };
+    const upload = request(`${urls[0]}/actors/t/b`, { method: 'PUT', headers }).on('error', () => {});
+    onTestFinished(() => void upload.destroy());
+    upload.flushHeaders();
+    const [response] = await once(upload, 'response');
+    expect([response.statusCode, await readText(response)]).toEqual([413, TOO_LARGE]);
+  });
+
+  it.runIf(SOAK)('a chunked import is refused at 128 MiB, and frees its reservation', async () => {
+    const { urls } = await serve(machine({}));
+    const body = Buffer.alloc(128 * MIB + 1, ' ');
+    for (const _ of range(3)) {
+      const upload = request(`${urls[0]}/actors/t/b`, { method: 'PUT' }).on('error', () => {});
+      upload.write(body);
+      const [response] = await once(upload, 'response');
+      expect([response.statusCode, await readText(response)]).toEqual([413, TOO_LARGE]);
+      upload.destroy();
+    }
+  });
+
+  it.runIf(SOAK)('an export above 128 MiB is refused, and its actor keeps running', async () => {
+    // Its JSON is below the limit in characters, and above it in bytes.
+    class Book {
+      toJSON() {
+        return '€'.repeat(43 * MIB);
+      }
+    }
+    const invoke = { src: machine({ id: 'child', context: () => ({ book: new Book() }) }) };
+    const on = { ROWS: { actions: collect } };
+    const { actor, ask } = await serve(machine({ meta: { classes: { Book } }, invoke, on }));
+    const { status, body } = await ask('GET', '/actors/t/a/export');
+    expect([status, body.text]).toEqual([409, expect.stringMatching(/cannot be exported.*with a backup/)]);
+    expect((await actor.send({ type: 'ROWS', rows: [1] })).context).toEqual({ got: [1] });
   });
 
   it('every value survives an export through the client, rich JSON and plain JSON, unless it is edited', async () => {

@@ -28,9 +28,10 @@ export function exportActor(live: LiveActor, row: ActorRow): JsonText {
   try {
     load(live, row);
     const text = new Exporter(live).write();
+    // A UTF-16 code unit takes at most three bytes, so most exports need no count.
     if (3 * text.length <= MAX_EXPORT_BYTES || new TextEncoder().encode(text).length <= MAX_EXPORT_BYTES)
       return text;
-    throw new Error(`its export has more than ${MAX_EXPORT_BYTES} bytes; move it with a backup`);
+    throw new Error(`it has more than ${MAX_EXPORT_BYTES} bytes as JSON; move it with a backup`);
   } finally {
     live.phase = 'discarded';
   }

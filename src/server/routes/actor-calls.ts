@@ -78,18 +78,15 @@ export async function callActor(
     call = { ...call, idempotencyKey: key };
   }
   if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
-  const op = buildOperation(call, field, packed?.state ?? text);
-  if (
-    call.idempotencyKey !== undefined &&
-    (parsed !== null || packed !== null || isPlainKey(call.idempotencyKey))
-  )
+  const payload = packed?.state ?? text;
+  const op = buildOperation(call, field, payload);
+  const isRewritten = parsed !== null || packed !== null;
+  if (call.idempotencyKey !== undefined && (isRewritten || isPlainKey(call.idempotencyKey)))
     Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayload(encoded ?? '') });
   const read = new Permission(caller, 'read', type, call.id);
-  const { outcome, index } = await submit(caller, op, (packed?.state ?? text)?.length ?? 0).catch(
-    async (error) => {
-      throw await showRefusal(read, error);
-    },
-  );
+  const { outcome, index } = await submit(caller, op, payload?.length ?? 0).catch(async (error) => {
+    throw await showRefusal(read, error);
+  });
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
 }
@@ -191,7 +188,7 @@ export async function readExport(read: Permission): Promise<{ text: string; inde
     row,
   });
   if (returned.failure !== undefined)
-    throw new HttpError(409, ERROR.abort, `${title} cannot be read by this code: ${returned.failure}`);
+    throw new HttpError(409, ERROR.abort, `${title} cannot be exported: ${returned.failure}`);
   return { text: caller.isRich ? returned.value : withoutTypes(returned.value), index };
 }
 
