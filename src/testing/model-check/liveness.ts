@@ -194,7 +194,7 @@ class Graph<L, E, S> {
   }
 
   #describe(component: readonly number[]): LivenessResult<L, S, E>['violation'] {
-    const entry = Math.min(...component);
+    const entry = min(component) as number;
     const trace: TraceStep<L, S, E>[] = [];
     for (let id = entry; id > 0; id = (this.#nodes[id] as Node).before) {
       const { by, state, isLoss } = this.#nodes[id] as Node;
