@@ -191,11 +191,7 @@ function listSearches(
       `it takes ${inWords(known)}, or a file such as ./${name}.ts`,
     );
   }
-  const wrong = [...given.keys()].find((limit) => !Object.hasOwn(protocol.limits, limit));
-  if (wrong !== undefined) {
-    const possible = Object.keys(protocol.limits).map((limit) => `--${limit}`);
-    throw new UsageError(`${name} has no --${wrong}`, `it takes ${inWords(possible)}`);
-  }
+  refuseOtherLimits(name, given, Object.keys(protocol.limits));
   const limits = Object.fromEntries(
     Object.entries(protocol.limits).map(([limit, { least = 0, usual, most = Number.MAX_SAFE_INTEGER }]) => [
       limit,
@@ -227,19 +223,23 @@ function listSearches(
   }));
 }
 
+function refuseOtherLimits(subject: string, given: ReadonlyMap<string, string>, known: string[]): void {
+  const wrong = [...given.keys()].find((limit) => !known.includes(limit));
+  if (wrong === undefined) return;
+  const possible = known.map((limit) => `--${limit}`);
+  throw new UsageError(`${subject} has no --${wrong}`, `it takes ${inWords(possible)}`);
+}
+
 function createProtocolSearch(
   path: string,
   protocol: UserProtocol,
   given: ReadonlyMap<string, string>,
 ): Search {
+  refuseOtherLimits(path, given, [...OWN_LIMITS.keys()]);
   const bounds: { [limit: string]: number } = {};
-  for (const [limit, text] of given) {
-    const range = OWN_LIMITS.get(limit);
-    if (range === undefined) {
-      const possible = [...OWN_LIMITS.keys()].map((name) => `--${name}`);
-      throw new UsageError(`${path} has no --${limit}`, `it takes ${inWords(possible)}`);
-    }
-    bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
+  for (const [limit, range] of OWN_LIMITS) {
+    const text = given.get(limit);
+    if (text !== undefined) bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
   }
   const model = protocol.model(bounds);
   return {

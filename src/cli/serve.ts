@@ -261,7 +261,6 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  // A gRPC call allocates about as much as a step.
   if (options.actors.length > 0) tuneHeap('actors');
   else tuneHeap(options.etcd === null ? 'keys' : 'grpc');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);

@@ -2,10 +2,10 @@ import type { FastifyRequest } from 'fastify';
 import * as v from 'valibot';
 import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
+import { parseBody } from '../actors/model/bodies.ts';
 import { malformed, notSupported, operationFailed, unavailable } from '../actors/model/errors.ts';
 import type { ClusterFormat } from '../protocol/format.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
-import { parseJsonBody } from './http/headers.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
@@ -110,7 +110,7 @@ function addNodeRoutes(routes: RouteContext, node: ConflictNode): void {
   };
   const changeMembers = (request: FastifyRequest) => {
     health();
-    const change = v.safeParse(CHANGE, parseJsonBody(request));
+    const change = v.safeParse(CHANGE, parseBody(request.body));
     if (!change.success)
       throw malformed(
         'the conflict store takes the lists "add" and "remove", with different nodes, such as {"remove": ["n3"]}',

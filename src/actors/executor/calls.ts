@@ -22,10 +22,8 @@ type PackCall = ImportText & { readonly name: string; readonly token: string };
 /** Returns the functions that a node can call in every executor. They may run user code, but take no step. */
 export function createActorCalls(types: ActorTypes, context: StepContext) {
   const withActor = <T>(name: string, run: (live: LiveActor) => T, token = context.token): T => {
-    const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, {
-      ...context,
-      token,
-    });
+    const type = types.get(splitName(name)[0]) as ActorType;
+    const live = new LiveActor(types, type, name, { ...context, token });
     return live.runAs('runtime', () => run(live));
   };
   return {

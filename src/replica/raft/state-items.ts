@@ -133,10 +133,9 @@ export class StateItems {
   /**
    * Iterates over the items whose names start with `prefix`, in UTF-16 code unit order. The caller must finish
    * iterating synchronously, and must not change any item until then.
-   * @param after skips all names up to and including `prefix + after`
    */
-  scan<T = Json>(prefix: string, after: string | null = null): Generator<readonly [name: string, value: T]> {
-    return existing(this.scanWithRemovals<T>(prefix, after === null ? prefix : `${prefix}${after}\0`));
+  scan<T = Json>(prefix: string): Generator<readonly [name: string, value: T]> {
+    return existing(this.scanWithRemovals<T>(prefix, prefix));
   }
 
   /** Like `scan`, from the name `from` on. It also yields the removed items that it passes. */

@@ -1,13 +1,11 @@
 import type { FastifyRequest } from 'fastify';
-import type { Json } from '../../../machines/json.ts';
 import { escapeKey } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
 import { malformed } from '../../actors/model/errors.ts';
 import { isLeaseId } from '../../protocol/key-shapes.ts';
 
-/** Parsers for the path, query, headers and body of a request. They throw an `HttpError` that names what is wrong. */
+/** Parsers for the path, query and headers of a request. They throw an `HttpError` that names what is wrong. */
 
 /** The maximum lengths of a key and of an actor id, in UTF-8 bytes. Longer ones get 400. */
 export const KEY_LIMIT_BYTES = 8192;
@@ -52,11 +50,6 @@ export function checkKey(key: string, name: 'key' | 'id'): string {
   const bytes = Buffer.byteLength(key);
   if (bytes <= limit) return key;
   throw malformed(`the ${name} has ${bytes} bytes; at most ${limit} are allowed`);
-}
-
-/** Parses the JSON body. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
-export function parseJsonBody({ body }: FastifyRequest): Json {
-  return parseBody(body);
 }
 
 /**

@@ -4,7 +4,7 @@ import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/r
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
-import { reviveBody } from '../../actors/model/bodies.ts';
+import { parseBody, reviveBody } from '../../actors/model/bodies.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
@@ -22,7 +22,6 @@ import {
   parseIdempotencyHeaders,
   parseIdempotencyKey,
   parseIndex,
-  parseJsonBody,
   parseKey,
   parseQuery,
   wantsEvents,
@@ -98,12 +97,8 @@ export function addActorRoutes(routes: RouteContext): void {
       const target = parseTarget(request);
       if (typeof request.body === 'string' && request.body.length > LIMITS.bodyBytes) {
         const format = isRich(request) ? 'rich' : 'json';
-        return change(
-          buildCaller(request),
-          { type: 'import', ...target, body: request.body, format },
-          request,
-          reply,
-        );
+        const call = { type: 'import', ...target, body: request.body, format } as const;
+        return change(buildCaller(request), call, request, reply);
       }
       const body = parseRichBody(request);
       if (isFields(body) && 'snapshot' in body)
@@ -155,7 +150,7 @@ export function addActorRoutes(routes: RouteContext): void {
  * Parses the JSON body. For the content type `RICH_JSON`, also revives the dates, maps and so on listed in `$types`.
  */
 function parseRichBody(request: FastifyRequest): unknown {
-  const body = parseJsonBody(request);
+  const body = parseBody(request.body);
   return isRich(request) ? reviveBody(body, request.method === 'PUT') : body;
 }
 

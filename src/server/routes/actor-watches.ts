@@ -3,6 +3,7 @@ import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import { HttpError, malformed, unavailable } from '../../actors/model/errors.ts';
 import { isActiveIn } from '../../actors/model/migration.ts';
 import { nameOf } from '../../actors/model/record.ts';
@@ -15,7 +16,7 @@ import { describeState, type Head, parseHead } from '../http/actor-answers.ts';
 import { asEvents } from '../http/change-streams.ts';
 import { DeltaEncoder } from '../http/delta-encoder.ts';
 import { type Caller, isDeletion, type Permission, StreamDisclosure } from '../http/disclosure.ts';
-import { type Cursor, etag, parseCursor, parseJsonBody } from '../http/headers.ts';
+import { type Cursor, etag, parseCursor } from '../http/headers.ts';
 import { type MergedSink, mergeProgress } from '../http/progress-merge.ts';
 import type { RouteContext } from '../http/route-context.ts';
 import { beginEvents, parseSince } from '../http/route-helpers.ts';
@@ -296,7 +297,7 @@ export async function watchMany(
 }
 
 function parseWatchedActors(request: FastifyRequest): readonly Watched[] {
-  const body = parseJsonBody(request);
+  const body = parseBody(request.body);
   const actors = isFields(body) ? body.actors : null;
   if (!Array.isArray(actors) || actors.length === 0 || actors.length > MAX_WATCHED)
     throw malformed(

@@ -4,6 +4,7 @@ import type { StoreOperation } from '../../../machines/conflict-store/operations
 import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
 import { takePage } from '../../actors/actor-service.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import {
   HttpError,
   malformed,
@@ -14,7 +15,7 @@ import {
 import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
-import { parseJsonBody, parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
+import { parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
@@ -121,7 +122,7 @@ async function readKey(node: ConflictNode, key: string, _request: FastifyRequest
 }
 
 function writeKey(node: ConflictNode, key: string, request: FastifyRequest) {
-  const value = parseJsonBody(request);
+  const value = parseBody(request.body);
   const bytes = Buffer.byteLength(request.body as string) + ENVELOPE_BYTES;
   return change(node, { type: 'kv_write', key, value, context: parseContext(node, key, request) }, bytes);
 }

@@ -14,6 +14,7 @@ import {
   type WriteOperation,
 } from '../../../machines/operations.ts';
 import { PAGE_CHARACTERS } from '../../actors/actor-service.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import {
   changesGone,
   type HttpError,
@@ -30,7 +31,6 @@ import {
   etag,
   parseEtags,
   parseIndex,
-  parseJsonBody,
   parseKey,
   parseKeyParameter,
   parseLeaseId,
@@ -96,7 +96,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
       );
     },
     PUT: (request, reply) => {
-      const op = { type: 'write', key: parseKey(request, PREFIX), value: parseJsonBody(request) } as const;
+      const op = { type: 'write', key: parseKey(request, PREFIX), value: parseBody(request.body) } as const;
       const { lease } = parseQuery(request, ['lease']);
       return lease === undefined
         ? write(op, request, reply)

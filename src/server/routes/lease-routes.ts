@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
@@ -8,7 +9,7 @@ import { inBrief, isCount, isFields } from '../../protocol/values.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Ask } from '../http/authorization.ts';
 import { hashClient } from '../http/cursors.ts';
-import { parseJsonBody, parseLeaseId, parseQuery } from '../http/headers.ts';
+import { parseLeaseId, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
@@ -100,7 +101,7 @@ export function discloseLease(node: ServedNode, id: string, isChecked: boolean):
 }
 
 function parseTtl(request: FastifyRequest): number {
-  const body = parseJsonBody(request);
+  const body = parseBody(request.body);
   if (!isFields(body) || Object.keys(body).join() !== 'ttlMs')
     throw malformed('the body must have only the field ttlMs, as in {"ttlMs": 10000}');
   const { ttlMs } = body;

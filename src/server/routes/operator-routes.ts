@@ -1,13 +1,13 @@
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../../machines/operations.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import { malformed, operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { pause } from '../../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../../protocol/messages.ts';
 import { isFields } from '../../protocol/values.ts';
 import { checkReadiness } from '../../stores/raft/readiness.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
-import { parseJsonBody } from '../http/headers.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 
 /** The Raft store's routes for health checks and for operators. */
@@ -126,7 +126,7 @@ async function ask(
 }
 
 function parseObjectBody(request: FastifyRequest): object {
-  const body = parseJsonBody(request);
+  const body = parseBody(request.body);
   if (isFields(body)) return body;
   throw malformed('the body must be an object');
 }

@@ -22,6 +22,7 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/keys/values.ts';
+import { parseBody } from '../../actors/model/bodies.ts';
 import { malformed } from '../../actors/model/errors.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
 import { isLeaseId } from '../../protocol/key-shapes.ts';
@@ -31,13 +32,7 @@ import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';
-import {
-  KEY_LIMIT_BYTES,
-  parseIndex,
-  parseJsonBody,
-  parseKeyParameter,
-  parseQuery,
-} from '../http/headers.ts';
+import { KEY_LIMIT_BYTES, parseIndex, parseKeyParameter, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
@@ -230,7 +225,7 @@ function questionsOf(step: Exclude<Step, Transaction>): Question[] {
 }
 
 function parseTransaction(request: FastifyRequest): Transaction {
-  const body = parseJsonBody(request);
+  const body = parseBody(request.body);
   if (Array.isArray(body)) throw malformed('the body is a list; put the steps into its field success');
   const parsed = v.safeParse(BODY, body, { abortEarly: true });
   if (!parsed.success) {

@@ -95,7 +95,7 @@ const STALE_MS = 5000;
 const STALL_TICKS = 5;
 /** The interval at which the progress of a lagging follower is logged. */
 const PROGRESS_MS = 5000;
-/** `DeletedBytes` assumes the worst case. Neighbouring keys need so many times less. */
+/** `DeletedBytes` assumes the worst case. Neighbouring keys share pages, and need less by this factor. */
 const DELETION_MARGIN = 8;
 
 export type HealthHost = {

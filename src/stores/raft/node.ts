@@ -20,8 +20,7 @@ import { type FrozenItems, unlessDamaged } from '../../replica/raft/state-items.
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
-import type { Slicer } from '../../util/sliced.ts';
-import { advance, SLICE_COST, type Sliced } from '../../util/sliced.ts';
+import { advance, SLICE_COST, type Sliced, type Slicer } from '../../util/sliced.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { LeaseTimer } from './lease-timer.ts';

@@ -73,10 +73,10 @@ function createModel(
   const { requests, workload } = definition;
   const nodes = Array.from({ length: count }, (_, index) => `n${index + 1}`);
   checkReceivers(definition, nodes);
-  const setup = workloadOf(definition).setup?.(nodes) as JsonEvent | undefined;
+  const { replies: shapes, setup: createSetup } = workloadOf(definition);
+  const setup = createSetup?.(nodes) as JsonEvent | undefined;
   const reached = new Set<AnyStateNode | string>();
   const earlier: EarlierSteps = new Map();
-  const { replies: shapes } = workloadOf(definition);
 
   function step(before: NodeState | null, cause: Cause): Step {
     const result = stepNode(definition, before, cause, { earlier });

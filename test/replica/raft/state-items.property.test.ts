@@ -105,7 +105,9 @@ it.each(Array.from({ length: SOAK ? 4 * MORE : 1 }, (_, seed) => seed))(
         prng.pick([null, '', '3', '31']),
       ];
       expect(items.get(one)).toBe(model.get(one));
-      assert.deepEqual([...items.scan(prefix, after)], sorted(model, prefix, after));
+      const found = [...items.scanWithRemovals(prefix, after === null ? prefix : `${prefix}${after}\0`)];
+      const existing = found.filter(([, value]) => value !== undefined);
+      assert.deepEqual(existing, sorted(model, prefix, after));
       if (frozen === null) frozen = { items: items.freeze(), model: new Map(model) };
       else if (prng.chance(0.3)) {
         assert.deepEqual(

@@ -59,7 +59,7 @@ export class KeyWatches {
   readonly #ofRanges = new RangeIndex<Watcher>();
   #published = 0;
   #size = 0;
-  #comparisons = 0;
+  #matches = 0;
 
   constructor(history: () => KeyHistory) {
     this.#history = history;
@@ -105,8 +105,8 @@ export class KeyWatches {
 
   /** Returns what `publish` has spent on finding the watchers of keys since the last call, as `Sliced` counts it. */
   takeCost(): number {
-    const cost = Math.floor(MATCH_COST * this.#comparisons);
-    this.#comparisons = 0;
+    const cost = Math.floor(MATCH_COST * this.#matches);
+    this.#matches = 0;
     return cost;
   }
 
@@ -130,7 +130,7 @@ export class KeyWatches {
     for (const link of history.between(this.#published, history.revision)) {
       if (cost > SLICE_COST) return null;
       const watchers = [...(this.#ofKeys.get(link.key) ?? []), ...this.#ofRanges.find(link.key)];
-      this.#comparisons += watchers.length;
+      this.#matches += watchers.length;
       cost += MATCH_COST * (1 + watchers.length);
       if (watchers.length === 0) continue;
       const change = history.read(

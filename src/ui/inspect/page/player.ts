@@ -177,7 +177,7 @@ export class Player {
 
 /**
  * The time of the first message between nodes after the first election. Without elections, after all nodes have
- * started. With durable actors, the time of their first step.
+ * started. With a user's charts, the time of their first step.
  */
 function openingMs(picture: Picture): number {
   if (picture.firstUserChartMs !== null) return picture.firstUserChartMs;
