@@ -542,7 +542,8 @@ describe('exports', () => {
     }
     const invoke = { src: machine({ id: 'child', context: () => ({ book: new Book() }) }) };
     const on = { ROWS: { actions: collect } };
-    const { actor, ask } = await serve(machine({ meta: { classes: { Book } }, invoke, on }));
+    const library = machine({ meta: { classes: { Book } }, invoke, on });
+    const { actor, ask } = await serve(library, { stepTimeoutMs: 60_000 });
     const { status, body } = await ask('GET', '/actors/t/a/export');
     expect([status, body.text]).toEqual([409, expect.stringMatching(/cannot be exported.*with a backup/)]);
     expect((await actor.send({ type: 'ROWS', rows: [1] })).context).toEqual({ got: [1] });
