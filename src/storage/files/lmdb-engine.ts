@@ -191,7 +191,7 @@ type Stats = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | '
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 
-const OPTIONS: RootDatabaseOptions & { overlappingSync: boolean; noSubdir: boolean } = {
+const OPTIONS: RootDatabaseOptions & Record<string, unknown> = {
   // Completes both syncs before it reports a commit.
   overlappingSync: false,
   noSubdir: false,
@@ -203,6 +203,9 @@ const OPTIONS: RootDatabaseOptions & { overlappingSync: boolean; noSubdir: boole
   maxDbs: 1,
   // Only one node and `actorum inspect-data` read a directory.
   maxReaders: 8,
+  // Each freed page is inserted into a sorted array. At the default length of 50,000, that dominates the cost of a commit.
+  maxFreeSpaceToLoad: 5000,
+  maxFreeSpaceToRetain: 7500,
 };
 
 /** Error codes for a lack of space: of the device, the quota, the file size limit, and LMDB's map. */
