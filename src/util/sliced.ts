@@ -6,6 +6,10 @@ export type Sliced<T = void> = Generator<number, T, undefined>;
 
 /** The cost of one slice: about 10 ms. */
 export const SLICE_COST = 2000;
+/** A `Slicer` also ends a slice after this time, because a key outside the file cache takes a hundred times as long. */
+const SLICE_MS = 25;
+/** It reads the clock after each part of this cost. */
+const PART_COST = 32;
 /** The share of a slice that new work gets at once. Work that needs more counts as long. */
 const FIRST_SHARE = 1 / 8;
 /** So many long tasks take turns. The others wait, because each may build a large result. */
@@ -44,6 +48,7 @@ export class Slicer {
   readonly #new: Task[] = [];
   readonly #long: Task[] = [];
   #defer: ((run: () => void) => void) | null = null;
+  #nowMs = () => 0;
   #sliceCost = Number.POSITIVE_INFINITY;
   /** What new tasks have cost in this turn. */
   #spent = 0;
@@ -52,10 +57,11 @@ export class Slicer {
 
   /**
    * Until this call, each task runs to its end at once.
-   * @param defer calls back after the node has handled its waiting input
+   * @param host its `defer` calls back after the node has handled its waiting input
    */
-  pace(defer: (run: () => void) => void, sliceCost = SLICE_COST): void {
-    this.#defer = defer;
+  pace(host: { defer(run: () => void): void; nowMs(): number }, sliceCost = SLICE_COST): void {
+    this.#defer = host.defer;
+    this.#nowMs = host.nowMs;
     this.#sliceCost = sliceCost;
   }
 
@@ -101,25 +107,31 @@ export class Slicer {
     this.#isTurnDue = false;
     this.#spent = 0;
     const long = this.#long.shift();
-    if (long !== undefined && !attempt(long, this.#sliceCost).done)
+    if (long !== undefined && !this.#attempt(long, this.#sliceCost).done)
       this.#long.splice(MAX_LONG_TASKS - 1, 0, long);
     while (this.#new.length > 0 && this.hasTime) this.#begin(this.#new.shift() as Task);
     if (this.#long.length > 0) this.spend(0);
   }
 
   #begin(task: Task): void {
-    const { done, cost } = attempt(task, FIRST_SHARE * this.#sliceCost);
+    const { done, cost } = this.#attempt(task, FIRST_SHARE * this.#sliceCost);
     if (!done) this.#long.push(task);
     this.spend(1 + cost);
   }
-}
 
-function attempt({ work, fail }: Task, budget: number): ReturnType<typeof advance<void>> {
-  try {
-    return advance(work, budget);
-  } catch (error) {
-    fail(error);
-    return { done: true, value: undefined, cost: 0 };
+  /** The returned cost is raised to the time that the work has taken. */
+  #attempt({ work, fail }: Task, budget: number): { readonly done: boolean; readonly cost: number } {
+    const startMs = this.#nowMs();
+    try {
+      for (let cost = 0; ; ) {
+        const part = advance(work, Math.min(PART_COST, budget - cost));
+        cost = Math.max(cost + part.cost, ((this.#nowMs() - startMs) * SLICE_COST) / SLICE_MS);
+        if (part.done || cost >= budget) return { done: part.done === true, cost };
+      }
+    } catch (error) {
+      fail(error);
+      return { done: true, cost: 0 };
+    }
   }
 }
 

@@ -7,7 +7,7 @@ function start() {
   const slicer = new Slicer();
   const turns: (() => void)[] = [];
   const steps: number[] = [];
-  slicer.pace((run) => turns.push(run), SLICE);
+  slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, SLICE);
   function* work(id: number, cost: number): Sliced<number> {
     for (let i = 0; i < cost; i += 1) {
       steps.push(id);
@@ -44,4 +44,19 @@ it('a stop fails running and later tasks', async () => {
   slicer.stop(new Error('stopped'));
   await expect(running).rejects.toThrow('stopped');
   await expect(slicer.run(work(1, 1))).rejects.toThrow('stopped');
+});
+
+it.each([
+  { tasks: 1, cost: 5000 },
+  { tasks: 2500, cost: 2 },
+])('a turn stays short when each step of $tasks tasks waits 1 ms for the disk', async ({ tasks, cost }) => {
+  const { slicer, turns, steps, work } = start();
+  slicer.pace({ defer: (run) => turns.push(run), nowMs: () => steps.length });
+  const results = Array.from({ length: tasks }, (_, id) => slicer.run(work(id, cost)));
+  for (let startMs = 0; turns.length > 0; turns.shift()?.()) {
+    expect(steps.length - startMs).toBeLessThan(50);
+    startMs = steps.length;
+  }
+  await Promise.all(results);
+  expect(steps).toHaveLength(5000);
 });

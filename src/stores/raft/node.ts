@@ -177,7 +177,7 @@ export class ClusterNode implements NodeCore {
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
     this.keys = replica.state.keys;
-    for (const slicer of this.#slicers) slicer.pace(ports.defer, options.sliceCost);
+    for (const slicer of this.#slicers) slicer.pace(ports, options.sliceCost);
     this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
     const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done));
     this.#restore = replica.state.restoreStatus;
