@@ -161,6 +161,8 @@ it('the estimate of a result covers reads, previous values and own writes', () =
   expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
   expect(countValues({ type: 'delete', range: ALL, returnsPrevious: true })).toBe(2);
   expect(countValues(put('a', 1), { type: 'delete', range: ALL, returnsPrevious: false })).toBe(0);
+  const writeOrRead = { ...transactionOf(put('c', value)), failure: [read] };
+  expect(Math.round(state.keys.estimateResult(writeOrRead) / 1e5)).toBe(2);
 });
 
 it('a transaction may scan a range of any size, but not again and again', () => {

@@ -115,14 +115,21 @@ const SCANS_TOO_MUCH = refuse(
 );
 
 /**
- * Estimates how many characters both branches would return on the present keys. It reads no value and few keys, and
+ * Estimates how many characters the longer branch would return on the present keys. It reads no value and few keys, and
  * assumes `MAX_RESULT_LENGTH` for more.
  */
 export function estimateResult(keys: KeyView, transaction: Transaction): number {
+  return Math.max(
+    estimateSteps(keys, listSteps({ ...transaction, failure: [] })),
+    estimateSteps(keys, listSteps({ ...transaction, success: [] })),
+  );
+}
+
+function estimateSteps(keys: KeyView, steps: readonly Leaf[]): number {
   const written = new Map<Bytes, number>();
   let length = 0;
   let keysLeft = ESTIMATED_KEYS;
-  for (const step of listSteps(transaction)) {
+  for (const step of steps) {
     if (step.type === 'put' && step.content !== 'keep') {
       const own = RESULT_LENGTH + step.key.length + estimateSize(step.content.value);
       written.set(step.key, (written.get(step.key) ?? 0) + own);
