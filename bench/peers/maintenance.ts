@@ -17,7 +17,7 @@ export function listMaintenance(
   pods: Pods,
   rate: number,
 ): Record<string, Workload> {
-  const { create, count, 'first 500 keys': firstPage } = listWorkloads(pods, 2000);
+  const { create, count, 'first 500 keys': firstPage, 'delete all': deleteAll } = listWorkloads(pods, 2000);
   let restarted: Server;
 
   const underWrites =
@@ -61,6 +61,7 @@ export function listMaintenance(
       const session = new Session(restarted.url);
       return closedLoop([() => pods.list(session)], 0, 1).finally(() => session.close());
     },
+    'delete all': deleteAll,
   };
 }
 

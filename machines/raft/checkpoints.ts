@@ -14,6 +14,12 @@ import type { Checkpoint } from './types.ts';
 type Patch = Partial<RaftContext>;
 const NOTHING: readonly RaftEffect[] = [];
 
+/**
+ * For a follower that is down, a leader keeps one entry for so many items of the state, and at most this share of
+ * `retainedBytes`. That log is much cheaper to send than a snapshot, and a small state costs no memory.
+ */
+const DOWNTIME = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
+
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
 function isDue(
   settings: RaftContext['settings'],
@@ -87,10 +93,13 @@ export function isAwaited(
 }
 
 /** The checkpoint is durable and replaces the log before it, except for a tail. */
-export function compactLog(context: RaftContext): Patch {
+export function compactLog(
+  context: RaftContext,
+  { index, items = 0 }: EventOf<RaftEvent, 'checkpoint.durable'>,
+): Patch {
   const { log, memberships, snapshots } = context;
   const { checkpointing } = snapshots;
-  const through = compactionPoint(context, (checkpointing as Checkpoint).index);
+  const through = compactionPoint(context, index, items);
   const compacts = through > log.base.index;
   return {
     snapshots: { ...snapshots, checkpoint: checkpointing, checkpointing: null },
@@ -107,30 +116,37 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
 
 /**
  * The last entry to truncate when there is a checkpoint at `index`. A tail before it stays, so that a follower that
- * is slightly behind needs no snapshot. A leader also keeps, within limits, what responsive followers need: the
+ * is slightly behind needs no snapshot. A leader also keeps, within limits, what its followers need: the
  * entries after their match index, or after the snapshot that they are receiving. For a checkpoint at 100 and a
  * follower with 70 entries:
  *
  *     1 … 70       71 … 90            91 … 100    101 …
  *     truncated    for the follower   tail        not in the checkpoint
  */
-function compactionPoint({ log, settings, progress }: RaftContext, index: number): number {
+function compactionPoint({ log, settings, progress }: RaftContext, index: number, items: number): number {
   const { trailingEntries, checkpointBytes, retainedBytes } = settings;
   let from = tailOf(log, index, trailingEntries, checkpointBytes);
-  let earliest: number | null = null;
   for (const { active, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
-    if ((!active && grace === 0) || firstMissing >= from) continue;
-    earliest ??= tailOf(log, index, index, retainedBytes);
+    if (firstMissing >= from) continue;
+    const earliest =
+      active || grace > 0
+        ? tailOf(log, index, index, retainedBytes)
+        : tailOf(
+            log,
+            index,
+            Math.floor(items / DOWNTIME.itemsPerEntry),
+            DOWNTIME.retainedShare * retainedBytes,
+          );
     if (firstMissing >= earliest) from = firstMissing;
   }
   return from - 1;
 }
 
 /**
- * How many more checks of the quorum a follower may miss before the leader truncates the log that it needs. One message
+ * How many more checks of the quorum a follower may miss before it counts as down. One message
  * on a slow link, or the installation of a snapshot, can take longer than a check. Without this grace, each such pause
- * would restart the transfer. A follower that was up to date gets none, so a crashed one costs no memory.
+ * would restart the transfer. A follower that was up to date gets none.
  */
 export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
   if (!progress.active) return Math.max(0, progress.grace - 1);

@@ -284,8 +284,11 @@ export type RaftEvent =
   | { readonly type: 'log.durable'; readonly index: number; readonly term: number }
   /** The node needs a checkpoint soon, because only a checkpoint frees the disk space of deleted data. */
   | { readonly type: 'checkpoint.requested' }
-  /** The checkpoint at `index` is durable. */
-  | { readonly type: 'checkpoint.durable'; readonly index: number }
+  /**
+   * The checkpoint at `index` is durable. The more `items` it has, the more log a leader keeps for a follower that is
+   * down. Without them it keeps none.
+   */
+  | { readonly type: 'checkpoint.durable'; readonly index: number; readonly items?: number }
   /** The checkpoint at `index` was not written, because the disk has no room for it. */
   | { readonly type: 'checkpoint.skipped'; readonly index: number }
   /** The disk no longer has the checkpoint that `to` is receiving. */

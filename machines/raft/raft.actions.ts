@@ -80,7 +80,7 @@ export const raftActions = {
   // Checkpoints and compaction
   hastenCheckpoint: update(checkpoints.hastenCheckpoint),
   retryCheckpoint: update(checkpoints.retryCheckpoint),
-  compactLog: update(checkpoints.compactLog),
+  compactLog: update('checkpoint.durable', checkpoints.compactLog),
   takeCheckpoint: effects(checkpoints.takeCheckpoint),
   persistCompaction: effects(checkpoints.persistCompaction),
 

@@ -25,6 +25,8 @@ import { isValid, type Superblock, type Tally, type Validity } from './superbloc
 const CHUNK_BYTES = 128 * 1024;
 /** What a skipped record counts for, besides its size. */
 const SKIPPED_BYTES = 64;
+/** The size of a later checkpoint's record counts only in part, because it is not decoded. */
+const UNDECODED_SHARE = 1 / 16;
 /** A scan sorts so many long names at a time, which takes as long as passing `cost` removed items. */
 const SORT_STEP = { names: 16, cost: 64 } as const;
 
@@ -122,9 +124,14 @@ export function openState<V>(
     const items: StateItem[] = [];
     let [bytes, skippedBytes] = [0, 0];
     for (const record of latestVersions(engine, following(table, after), state, true)) {
+      const size = codec.bytes(record[1]);
+      // Clients append such records while the reader passes them, so it must be much faster than they are.
+      if (!isValid(batchOf(record[0]), state)) {
+        skippedBytes += SKIPPED_BYTES + UNDECODED_SHARE * size;
+        if (skippedBytes <= CHUNK_BYTES) continue;
+      }
       const item = openVersion(record);
       if (item === null) continue;
-      const size = codec.bytes(record[1]);
       if (item[1] === undefined) {
         skippedBytes += SKIPPED_BYTES + size;
         if (skippedBytes > CHUNK_BYTES) return { items, next: item[0] };

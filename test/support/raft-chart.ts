@@ -102,13 +102,13 @@ export class RaftChart {
     return written === null ? [] : this.step(written);
   }
 
-  /** Makes the requested checkpoint durable. */
-  completeCheckpoint(): readonly RaftEffect[] {
+  /** Makes the requested checkpoint durable, with so many items. */
+  completeCheckpoint(items = 0): readonly RaftEffect[] {
     const checkpoint = this.checkpointing;
     if (checkpoint === null) throw new Error(`${this.id} has asked for no checkpoint`);
     this.checkpointing = null;
     this.disk = { ...this.disk, checkpoint };
-    return this.step({ type: 'checkpoint.durable', index: checkpoint.index });
+    return this.step({ type: 'checkpoint.durable', index: checkpoint.index, items });
   }
 
   /** The same node after a crash, restored from its disk. */

@@ -13,8 +13,8 @@ const VERIFIED_BYTES = 4 * 1024 * 1024;
 
 /** The callbacks that `AppliedState` needs from its replica. */
 type AppliedStateHost = {
-  /** Called when the checkpoint at `index` has become durable. */
-  onCheckpoint(index: number): void;
+  /** Called when the checkpoint at `index`, with so many items, has become durable. */
+  onCheckpoint(index: number, items: number): void;
   /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
   endTurn(): void;
   /** Called when the disk fails or returns corrupt data. */
@@ -39,6 +39,11 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
  * most this many empty chunks (about 2 s), the item is sent again.
  */
 const MAX_EMPTY_CHUNKS = 25;
+/**
+ * Each chunk takes a round trip and a sync, in which busy clients write about one message. To outrun them, a state
+ * with more than `items` is sent in chunks of that many, up to the size of several messages.
+ */
+const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
 
 /**
  * Manages checkpoints of the replicated state: writes them, restores from them, and reads them in chunks to send to
@@ -120,7 +125,7 @@ export class AppliedState {
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.state.keys.deleted.settle();
-      this.#host.onCheckpoint(checkpoint.index);
+      this.#host.onCheckpoint(checkpoint.index, reader?.count ?? 0);
       if (isLate) this.#host.endTurn();
     });
     isLate = true;
@@ -158,7 +163,7 @@ export class AppliedState {
       // If a transfer of this checkpoint is already under way, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
-        const { items, next } = reader.read(after, maxBytes);
+        const { items, next } = readChunk(reader, after, maxBytes);
         const before = sent?.index === checkpoint.index ? sent.progress : { items: 0, bytes: 0 };
         const progress = {
           items: Math.min(reader.count, before.items + items.length),
@@ -217,6 +222,23 @@ export class AppliedState {
       return null;
     }
   }
+}
+
+function readChunk(reader: SnapshotReader, after: string | null, messageBytes: number): Omit<Chunk, 'after'> {
+  const parts = reader.count > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
+  let chunk = reader.read(after, messageBytes);
+  for (
+    let part = 1;
+    part < parts && chunk.next !== null && chunk.items.length < LARGE_CHUNK.items;
+    part += 1
+  ) {
+    // Only a part with a single item can be larger than a message. It travels alone.
+    if (chunk.items.length === 1) break;
+    const { items, next } = reader.read(chunk.next, messageBytes);
+    if (items.length === 1) break;
+    chunk = { items: [...chunk.items, ...items], next };
+  }
+  return chunk;
 }
 
 /** Checkpoints with the same index and term are equal, because they come from the same log. */

@@ -76,6 +76,8 @@ export class RaftReplica {
   #extraCost = 0;
   /** The index at which that cost has last called for a checkpoint. */
   #costlyIndex = 0;
+  /** The next checkpoint is to free space, so it keeps no log for followers that are down. */
+  #isFreeingSpace = false;
   #onDrained: (() => void) | null = null;
   /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
   #turnMs: number | null = null;
@@ -111,7 +113,7 @@ export class RaftReplica {
     );
     this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
     this.#state = new AppliedState(this.state, ports.disk, {
-      onCheckpoint: (index) => this.#core.tell({ type: 'checkpoint.durable', index }),
+      onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#core.fail(failure),
     });
@@ -250,8 +252,9 @@ export class RaftReplica {
     return lastIndex(this.raft.snapshot.context.log) > before;
   }
 
-  /** Requests a checkpoint. A leader starts it at once, and a follower when it next hears from the leader. */
+  /** Requests a checkpoint to free space. A leader starts it at once, and a follower at the leader's next message. */
   requestCheckpoint(): void {
+    this.#isFreeingSpace = true;
     this.#core.tell({ type: 'checkpoint.requested' });
     this.endTurn();
   }
@@ -404,6 +407,12 @@ export class RaftReplica {
       this.#core.tell({ type: 'checkpoint.skipped', index: checkpoint.index });
       this.endTurn();
     });
+  }
+
+  #reportCheckpoint(index: number, items: number): void {
+    const event = { type: 'checkpoint.durable', index, ...(!this.#isFreeingSpace && { items }) } as const;
+    this.#isFreeingSpace = false;
+    this.#core.tell(event);
   }
 
   #carryOut(effect: RaftTask): void {

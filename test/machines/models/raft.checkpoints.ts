@@ -48,7 +48,7 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
     if (event.type === 'checkpoint.durable' && event.index === pending?.index) {
       durable = pending;
       pending = null;
-      const through = compactedThrough(before.context, durable.index);
+      const through = compactedThrough(before.context, durable.index, event.items ?? 0);
       const isAny = through > before.context.log.base.index;
       const { base } = context.log;
       assert.deepEqual(
@@ -93,21 +93,24 @@ function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
 
 /**
  * The log keeps entries within the configured limits, and more for a follower that answers or is within its
- * grace, up to `retainedBytes`.
+ * grace, up to `retainedBytes`. Any other gets a quarter of that, and an entry for 20 items of the state.
  */
-function compactedThrough(context: RaftContext, index: number): number {
+function compactedThrough(context: RaftContext, index: number, items: number): number {
   const { log, settings, progress } = context;
   const fits = (from: number, entries: number, bytes: number) =>
     index - from + 1 <= entries &&
     entriesBetween(context, from, index).reduce((sum, entry) => sum + entry.bytes, 0) <= bytes;
-  const lacking = Object.values(progress)
-    .filter(({ active, grace }) => active || grace > 0)
-    .map(({ match, snapshot }) => (snapshot === null ? match : snapshot.checkpoint.index) + 1);
   const { trailingEntries, checkpointBytes, retainedBytes } = settings;
   let from = index + 1;
   for (let first = index; first > log.base.index; first -= 1) {
     const isTail = fits(first, trailingEntries, checkpointBytes);
-    const isLacking = lacking.includes(first) && fits(first, Number.POSITIVE_INFINITY, retainedBytes);
+    const isLacking = Object.values(progress)
+      .filter(({ match, snapshot }) => (snapshot?.checkpoint.index ?? match) + 1 === first)
+      .some(({ active, grace }) =>
+        active || grace > 0
+          ? fits(first, Number.POSITIVE_INFINITY, retainedBytes)
+          : fits(first, items / 20, retainedBytes / 4),
+      );
     if (isTail || isLacking) from = first;
   }
   return from - 1;

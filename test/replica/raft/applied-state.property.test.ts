@@ -7,6 +7,10 @@ import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../../src/runtime/ports.ts';
+import { DurableDisk } from '../../../src/storage/durable-disk.ts';
+import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
+import { PlainRecords } from '../../../src/storage/records.ts';
+import { emptySuperblock } from '../../../src/storage/superblock.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 // A fixed seed gives the same cases in every run.
@@ -191,6 +195,37 @@ describe('the applied state', () => {
     expect(disk.open).toBe(2);
     state.endAllChunks();
     expect([disk.open, state.openReaders]).toEqual([1, 0]);
+  });
+
+  it('sends a large state in few round trips, although clients write more than a message in each', () => {
+    const superblock = emptySuperblock({ node: 'n1', cluster: membership.voters });
+    const disk = new DurableDisk(new MemoryEngine<Json>(), new PlainRecords(), superblock);
+    const { state } = stateOn(disk);
+    const value = 'x'.repeat(2000);
+    function writeAndCheckpoint(count: number): void {
+      const from = state.state.appliedIndex + 1;
+      const entries = Array.from({ length: count }, (_, offset): Entry => {
+        const number = from + offset;
+        const origin = { node: 'n1', incarnation: 1, floor: number };
+        return { term: 1, op: { type: 'write', key: `${number}`, value }, origin, number, bytes: 2000 };
+      });
+      disk.write({ type: 'persist', hardState: null, log: { from, entries } });
+      disk.sync(() => {});
+      apply(state, from, entries);
+      state.checkpoint(at(from + count - 1));
+    }
+    writeAndCheckpoint(1000);
+    const expected = disk.openSnapshot()?.read(null, Number.POSITIVE_INFINITY).items;
+    const received: StateItem[] = [];
+    let after: string | null = null;
+    for (let trips = 0; trips === 0 || after !== null; trips += 1) {
+      expect(trips).toBeLessThan(6);
+      const chunk = state.chunk('n2', at(1000), after, 256 * 1024);
+      received.push(...(chunk?.items ?? []));
+      after = chunk?.next ?? null;
+      writeAndCheckpoint(300);
+    }
+    expect(received).toEqual(expected);
   });
 
   it('repeats a large item rarely, also when the leader returns to the first chunk', () => {

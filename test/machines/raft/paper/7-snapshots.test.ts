@@ -158,6 +158,24 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     expect([restarted.context.commitIndex, restarted.appliedIndex]).toEqual([3, 3]);
   });
 
+  it.each([
+    { items: 40, retainedBytes: 10_000, base: 1 },
+    { items: 39, retainedBytes: 10_000, base: 2 },
+    { items: 40, retainedBytes: 400, base: 2 },
+  ])(
+    'a leader keeps entries for a follower that is down only if the state is much larger: %o',
+    ({ items, retainedBytes, base }) => {
+      const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes } });
+      chart.step({ type: 'quorum.timeout' });
+      chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2)));
+      chart.endTurn();
+      acknowledgeAll(chart, ['c']);
+      chart.endTurn();
+      chart.completeCheckpoint(items);
+      expect(chart.context.log.base.index).toBe(base);
+    },
+  );
+
   it('a leader keeps entries for a slow follower, up to a limit', () => {
     const commit = (chart: RaftChart, count: number) => {
       for (let i = 0; i < count; i += 1) {
