@@ -75,6 +75,7 @@ const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   'check-worker': 'src/testing/model-check/worker.ts',
   executor: 'src/server/executor/main.ts',
+  'liveness-thread': 'src/transport/liveness-thread.ts',
   'run-typescript': 'src/testing/processes/run-typescript.ts',
   'sim-worker': 'src/cli/sim-worker.ts',
   watchdog: 'src/actors/executor/watchdog.ts',
@@ -229,7 +230,7 @@ const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
     (file) => `${name}/${file}`,
   ),
 );
-const traced = ['./executor.js', './watchdog.js', './console.html.gz', ...addonFiles];
+const traced = ['./executor.js', './watchdog.js', './liveness-thread.js', './console.html.gz', ...addonFiles];
 writeFileSync(
   'dist/traced-files.cjs',
   traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),

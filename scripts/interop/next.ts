@@ -60,7 +60,7 @@ export const next: Recipe = {
       assert.equal(await vote(api), 1);
       assert.match(await render('/embedded'), /<output>2</);
       assert.equal(await vote(api), 3);
-      for (const file of ['watchdog.js', 'console.html.gz'])
+      for (const file of ['watchdog.js', 'liveness-thread.js', 'console.html.gz'])
         assert.ok(existsSync(join(deployed, 'node_modules/actorum/dist', file)), file);
     });
 

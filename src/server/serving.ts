@@ -130,6 +130,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       onStranger: (from, cluster) => strangers.next({ from, cluster }),
       isMember: (name) => node?.needs(name) ?? isNew,
       format: storage.format,
+      heartbeatMs: settings.heartbeatMs,
       listMembers: () => node?.listLedMembers() ?? null,
       onWarning: log.warn,
       onInfo: log.info,

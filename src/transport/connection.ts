@@ -15,6 +15,7 @@ import type { Message } from './peer-transport.ts';
  *     addresses {…}   the sender's cluster id and the addresses that it knows; once a second, and on a change
  *     alive           at each tick,
  *     receiving       or this while the end of a message is missing
+ *     blocked {…}     on a connection without a handshake: the sender is alive, but blocked; see liveness.ts
  *
  * A message with long strings is a frame instead of a line; see frames.ts.
  *

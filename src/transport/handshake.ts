@@ -41,3 +41,12 @@ export function readAnnouncement(value: unknown): Announcement | null {
   const result = v.safeParse(ANNOUNCEMENT, value);
   return result.success ? result.output : null;
 }
+
+const IDENTITY = v.object({ id: v.string(), start: v.string() });
+
+/** The names of a node and of its present start. */
+export type Identity = v.InferOutput<typeof IDENTITY>;
+
+export function isIdentity(value: unknown): value is Identity {
+  return v.is(IDENTITY, value);
+}

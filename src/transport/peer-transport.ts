@@ -53,6 +53,8 @@ export type PeerTransport = {
    * sender and its receiver must not call each other silent.
    */
   readonly isTransferring: boolean;
+  /** Whether the event loop of this node or of a peer is blocked, or was a moment ago. Its messages are then late. */
+  isBlocked(node: string): boolean;
   peers(): readonly PeerState[];
   /** Adds addresses of other nodes, such as that of a new member. */
   learn(addresses: Addresses): void;

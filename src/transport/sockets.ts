@@ -42,23 +42,33 @@ export function formatHostAndPort({ host, port }: HostAndPort): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/**
- * Connects to another node, and with TLS checks that the CA has signed its certificate. Host names in certificates are
- * not checked: addresses change, and a handshake follows that names the node.
- * @param failures how many attempts have failed since the last connection
- */
+/** Like `connectOnce`, but closes the connection when its credentials are no longer valid. */
 export function openSocket(
   address: HostAndPort,
   credentials: Live<Credentials>,
   failures: number,
   onOpen: () => void,
 ): Socket {
-  const tls = credentials.current;
+  const socket = connectOnce(address, credentials.current, failures, onOpen);
+  if (credentials.current === null) return socket;
+  closeWhenDistrusted(socket, credentials);
+  return socket.once('secureConnect', () => closeAtExpiry(socket as TLSSocket));
+}
+
+/**
+ * Connects to another node, and with TLS checks that the CA has signed its certificate. Host names in certificates are
+ * not checked: addresses change, and a handshake follows that names the node.
+ * @param failures how many attempts have failed since the last connection
+ */
+export function connectOnce(
+  address: HostAndPort,
+  tls: Credentials,
+  failures: number,
+  onOpen?: () => void,
+): Socket {
   if (tls === null) return connect({ ...address }, onOpen);
   const proof = 'secrets' in tls ? offerKey(tls, failures) : ({ ...tls, minVersion: 'TLSv1.3' } as const);
-  const socket = connectTls({ ...address, ...proof, checkServerIdentity: () => undefined }, onOpen);
-  closeWhenDistrusted(socket, credentials);
-  return socket.once('secureConnect', () => closeAtExpiry(socket));
+  return connectTls({ ...address, ...proof, checkServerIdentity: () => undefined }, onOpen);
 }
 
 /**

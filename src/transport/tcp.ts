@@ -8,8 +8,16 @@ import { AddressBook } from './address-book.ts';
 import { AddressExchange, type ExchangeOptions } from './address-exchange.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import { FormatAgreement } from './format-agreement.ts';
-import { type Handshake, type Lane, readAnnouncement, readHandshake } from './handshake.ts';
+import {
+  type Handshake,
+  type Identity,
+  isIdentity,
+  type Lane,
+  readAnnouncement,
+  readHandshake,
+} from './handshake.ts';
 import { Link, REFUSED } from './link.ts';
+import { Liveness, type Targets } from './liveness.ts';
 import {
   type Addresses,
   LARGE_BYTES,
@@ -17,7 +25,14 @@ import {
   type PeerTransport,
   type TransportOptions,
 } from './peer-transport.ts';
-import { type Credentials, formatHostAndPort, hostOf, listen, readHostAndPort } from './sockets.ts';
+import {
+  type Credentials,
+  formatHostAndPort,
+  type HostAndPort,
+  hostOf,
+  listen,
+  readHostAndPort,
+} from './sockets.ts';
 import { rarely } from './warnings.ts';
 
 /**
@@ -43,15 +58,14 @@ export type TcpOptions = TransportOptions &
      * all of them support a newer one.
      */
     readonly listMembers?: () => readonly string[] | null;
+    /** The interval of the reports that peers get while this node's event loop is blocked. Default: no reports. */
+    readonly heartbeatMs?: number;
   };
 
 export type TcpTransport = PeerTransport & {
   /** Connects to these nodes, and forgets all others that have no connection to this one. For names that are used once. */
   keep(addresses: Addresses): void;
 };
-
-/** The names of this node and of its present start. */
-type Identity = { readonly id: string; readonly start: string };
 
 /** Another node: the connections to it, and those from it. */
 type Peer = {
@@ -81,7 +95,7 @@ const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 /** @throws Error when `listen` cannot be used; the message says only why */
 export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
-  const { id, cluster, tls, onMessages, format = new ClusterFormat() } = options;
+  const { id, cluster, tls, onMessages, heartbeatMs, format = new ClusterFormat() } = options;
   const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true, gossips = true } = options;
   const warn = rarely(options.onWarning);
   const identity = { id, start: randomId() };
@@ -91,9 +105,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const unidentified = new Map<Connection, number>();
   let ticks = 0;
 
-  const place = readHostAndPort(options.listen);
-  if (place === null)
-    throw new Error(`${options.listen} is not an address: write a host and a port, such as 10.0.0.1:7001`);
+  const place = requireAddress(options.listen);
   const listener = await listen(place, tls, accept, refuse);
   const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
@@ -105,6 +117,13 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       [...peers].flatMap(([name, { incoming }]) => (isMember(name) ? [...incoming.values()] : [])),
   });
   const raises = format.raises.subscribe((raised) => tellAll('format', raised));
+  const liveness = heartbeatMs === undefined ? null : new Liveness(heartbeatMs, identity, listTargets, warn);
+  const isBlocked = (node: string) => liveness?.isBlocked(node) ?? false;
+
+  function listTargets(): Targets {
+    const addresses = [...peers].flatMap(([name, { main }]) => (main.isOpen ? (book.of(name) ?? []) : []));
+    return { addresses, credentials: tls.current };
+  }
 
   function peerOf(name: string): Peer {
     const known = peers.get(name);
@@ -196,6 +215,11 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
           const fault = hear(word, value, sender);
           return fault === null ? undefined : reject(fault);
         }
+        if (word === 'blocked') {
+          if (!isConnectedPeer(value, peers)) return connection.end();
+          unidentified.set(connection, 0);
+          return liveness?.markBlocked(value.id);
+        }
         const read = word === 'greeting' ? readHandshake(value) : NO_HANDSHAKE;
         if (typeof read === 'string') return reject(read);
         const found = reachable(read, host);
@@ -256,11 +280,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   function tick(): void {
     ticks += 1;
     if (gossips && ticks % ANNOUNCE_TICKS === 0) tellAll('addresses', exchange.buildAnnouncement());
-    for (const { main, large, incoming } of peers.values()) {
-      main.tick();
-      large.tick();
-      for (const connection of incoming.keys()) connection.tick();
-    }
+    for (const [name, peer] of peers) if (!isBlocked(name)) tickPeer(peer);
     for (const [connection, age] of unidentified) {
       if (age > HANDSHAKE_TICKS) connection.drop('it sent no handshake');
       unidentified.set(connection, age + 1);
@@ -285,6 +305,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     get isTransferring() {
       return [...peers.values()].some(isTransferring);
     },
+    isBlocked,
     peers: () => [...peers].map(([name, peer]) => stateOf(name, book.of(name), peer)),
     learn: (addresses) => exchange.learn(addresses),
     keep(addresses) {
@@ -300,6 +321,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     },
     async close() {
       raises.unsubscribe();
+      liveness?.close();
       timers.clearAll();
       const links = [...peers.values()].flatMap(({ main, large }) => [main, large]);
       for (const link of links) link.close();
@@ -313,6 +335,16 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       timers.clearAll();
     },
   };
+}
+
+function requireAddress(text: string): HostAndPort {
+  const place = readHostAndPort(text);
+  if (place !== null) return place;
+  throw new Error(`${text} is not an address: write a host and a port, such as 10.0.0.1:7001`);
+}
+
+function tickPeer({ main, large, incoming }: Peer): void {
+  for (const one of [main, large, ...incoming.keys()]) one.tick();
 }
 
 function createPeer(main: Link, large: Link): Peer {
@@ -350,6 +382,12 @@ function refusalOf(
     else return `${from} runs at ${place} and at ${there}: stop one of them, or give it another --id`;
   }
   return null;
+}
+
+/** Only the handshakes of a peer reveal its start, so a stranger cannot name it. */
+function isConnectedPeer(value: unknown, peers: ReadonlyMap<string, Peer>): value is Identity {
+  if (!isIdentity(value)) return false;
+  return [...(peers.get(value.id)?.incoming.values() ?? [])].some(({ start }) => start === value.start);
 }
 
 function isTransferring({ main, large, incoming }: Peer): boolean {

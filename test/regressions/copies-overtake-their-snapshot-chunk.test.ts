@@ -21,6 +21,7 @@ it('a snapshot takes few large chunks when the connection for large messages is 
     const transport: PeerTransport = {
       address: '',
       isTransferring: false,
+      isBlocked: () => false,
       send(to, message, inOrder) {
         const text = Buffer.from(message).toString();
         const content = typeof message === 'string' ? { text } : { text: '', packed: message };

@@ -12,6 +12,7 @@ it('a follower starts no election while a long message arrives', async () => {
   const askedBefore: number[] = [];
   const transport = {
     address: '',
+    isBlocked: () => false,
     get isTransferring() {
       asked += 1;
       return asked < 10;

@@ -21,6 +21,7 @@ export async function loneNode(voters: readonly string[]): Promise<{ node: Netwo
     transport: {
       address: '',
       isTransferring: false,
+      isBlocked: () => false,
       send() {},
       peers: () => [],
       learn() {},

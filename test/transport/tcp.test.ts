@@ -67,6 +67,13 @@ describe('connections', () => {
     await eventually(() => expect([n1.isTransferring, n2.isTransferring]).toEqual([false, false]));
   });
 
+  it('a report about a blocked peer counts only with the start of that peer', async () => {
+    const n2 = await open('n2', { heartbeatMs: 60_000 });
+    await delivers(await open('n1', { peers: { n2: n2.address } }), n2, 'n2');
+    await say(n2, 'blocked {"id":"n1","start":"another"}\n');
+    expect(n2.isBlocked('n1')).toBe(false);
+  });
+
   it('a node that does not read delays no other, and takes a limited amount of memory', async () => {
     const n2 = await open('n2');
     const handshake = {

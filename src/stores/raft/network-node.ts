@@ -69,10 +69,12 @@ const KEPT_HISTORY_BYTES = 256 * 1024;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
 const LAST_CHECKPOINT_MS = 10_000;
 /**
- * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while a large message is
- * in transit. After that, the timer fires anyway.
+ * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while messages are known
+ * to be late. After that, the timer fires anyway.
  */
-const MAX_TRANSFER_DELAYS = 1000;
+const MAX_DELAYS = 1000;
+/** The lower limit that applies when only this node was blocked. It needs just a round trip to hear from the others. */
+const MAX_OWN_DELAYS = 20;
 
 /** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
 export class NetworkNode extends ClusterNode implements ServedNode {
@@ -97,7 +99,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
     const [streams, syncs] = [new Streams(), new Subject<number>()];
-    const { clock = createHostClock(transport) } = options;
+    const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
     const { timers } = clock;
     const wire = new PeerWire(id, transport, LIN_KV, streams);
     const measurements = new Subject<Measurement>();
@@ -166,6 +168,16 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     listen(streams.leaderChanges, () => this.#health.sendReport());
     this.start();
     this.#watchHealth();
+  }
+
+  /** Whether the silence of the leader, or of this leader's followers, has a cause other than a failure. */
+  #expectsLateMessages(delays: number): boolean {
+    const { transport } = this.#options;
+    if (delays === 0 || transport.isTransferring) return true;
+    if (delays < MAX_OWN_DELAYS && transport.isBlocked(this.id)) return true;
+    const { leader, peers } = this.replica.raft.snapshot.context;
+    if (leader === this.id) return peers.some((peer) => transport.isBlocked(peer));
+    return leader !== null && transport.isBlocked(leader);
   }
 
   #watchHealth(): void {
@@ -351,10 +363,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 }
 
-function createHostClock(transport: PeerTransport): Clock {
+function createHostClock(expectsLateMessages: (delays: number) => boolean): Clock {
   const timers = new NamedTimers(
-    (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && (delays === 0 || transport.isTransferring),
-    MAX_TRANSFER_DELAYS,
+    (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && expectsLateMessages(delays),
+    MAX_DELAYS,
   );
   return { nowMs: monotonicMs, wallMs, timers, defer: afterThisTurn };
 }

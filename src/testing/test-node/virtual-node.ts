@@ -26,6 +26,7 @@ const runningAttempt = new AsyncLocalStorage<object>();
 const NO_PEERS: PeerTransport = {
   address: '',
   isTransferring: false,
+  isBlocked: () => false,
   send() {},
   peers: () => [],
   learn() {},

@@ -1,0 +1,78 @@
+import { existsSync } from 'node:fs';
+import { Worker } from 'node:worker_threads';
+import { monotonicMs } from '../host/clock.ts';
+import { builtModuleFile } from '../host/package.ts';
+import type { Identity } from './handshake.ts';
+import type { Credentials } from './sockets.ts';
+
+/**
+ * Tells a blocked node from a failed one (decision 0077). A garbage collection or a slow read can block the event loop
+ * for longer than an election timeout. A second thread then reports to the peers that the node is alive.
+ */
+
+/** The connected peers, and how to authenticate to them. */
+export type Targets = { readonly addresses: readonly string[]; readonly credentials: Credentials };
+
+/** What the event loop sends to the thread in each interval. The thread uses it if the next one is late. */
+export type CheckIn = Targets & { readonly identity: Identity; readonly intervalMs: number };
+
+/** A report counts for so many intervals, in which the next one or the node's own messages can arrive. */
+const VALID_INTERVALS = 4;
+
+/** All nodes of a process share one thread. Null if it cannot run, for example because a bundler has left it out. */
+let thread: Worker | null | undefined;
+
+/** Has the thread watch this node's event loop, and remembers which nodes were blocked lately. */
+export class Liveness {
+  readonly #intervalMs: number;
+  readonly #identity: Identity;
+  readonly #warn: (text: string) => void;
+  readonly #timer: NodeJS.Timeout;
+  readonly #blockedAtMs = new Map<string, number>();
+  #checkedInMs = monotonicMs();
+
+  constructor(
+    intervalMs: number,
+    identity: Identity,
+    listTargets: () => Targets,
+    warn: (text: string) => void,
+  ) {
+    this.#intervalMs = intervalMs;
+    this.#identity = identity;
+    this.#warn = warn;
+    this.#timer = setInterval(() => this.#checkIn(listTargets()), intervalMs).unref();
+  }
+
+  markBlocked(node: string): void {
+    this.#blockedAtMs.set(node, monotonicMs());
+  }
+
+  isBlocked(node: string): boolean {
+    const atMs = this.#blockedAtMs.get(node);
+    return atMs !== undefined && monotonicMs() - atMs < VALID_INTERVALS * this.#intervalMs;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#checkIn({ addresses: [], credentials: null });
+  }
+
+  #checkIn(targets: Targets): void {
+    const checkIn: CheckIn = { ...targets, identity: this.#identity, intervalMs: this.#intervalMs };
+    if (monotonicMs() - this.#checkedInMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
+    this.#checkedInMs = monotonicMs();
+    if (thread === undefined && targets.addresses.length > 0) thread = startThread(this.#warn);
+    thread?.postMessage(checkIn);
+  }
+}
+
+function startThread(warn: (text: string) => void): Worker | null {
+  const file = builtModuleFile('liveness-thread');
+  if (!existsSync(file)) return null;
+  const started = new Worker(file, { execArgv: [], env: {} });
+  started.on('error', ({ message }: Error) =>
+    warn(`the liveness thread has failed, so a long pause of this node can cause an election: ${message}`),
+  );
+  started.unref();
+  return started;
+}

@@ -1,0 +1,69 @@
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { ServedCluster } from '../server/served-cluster.ts';
+import { soakOnly } from '../support/more.ts';
+
+const IDS = ['n1', 'n2', 'n3'];
+const TOKEN = 'an-admin-token-for-the-blocked-nodes';
+const PATIENCE = { timeout: 60_000 };
+/** Longer than every election timeout, and than the time after which a silent connection is closed. */
+const BLOCKED_MS = 2000;
+
+/** Blocks the event loop, as a garbage collection would, for the time that the file named after the process holds. */
+const PRELOAD = `
+const { readFileSync, rmSync } = require('node:fs');
+const file = __dirname + '/' + process.pid;
+process.on('SIGUSR2', () => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(readFileSync(file)));
+  rmSync(file);
+});`;
+
+// A machine that stops whole processes for an election timeout causes an election, too. Hence the retries.
+it.each(['with TLS', ...soakOnly('without TLS')])(
+  'a blocked event loop causes no election unless it stays blocked, %s',
+  { retry: 2, timeout: 120_000 },
+  async (security) => {
+    const cluster = await ServedCluster.plan(IDS);
+    onTestFinished(() => cluster.end());
+    const writeFile = (name: string, text: string) => {
+      writeFileSync(join(cluster.directory, name), text, { mode: 0o600 });
+      return join(cluster.directory, name);
+    };
+    const options = security === 'with TLS' ? ['--token-file', writeFile('tokens', `${TOKEN} admin`)] : [];
+    vi.stubEnv(
+      'NODE_OPTIONS',
+      `${process.env.NODE_OPTIONS ?? ''} --require "${writeFile('block.cjs', PRELOAD)}"`,
+    );
+    for (const id of IDS) cluster.run(id, ...options);
+    vi.unstubAllEnvs();
+    await Promise.all(IDS.map((id) => cluster.ready(id)));
+
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    async function writeAndFindLeader(id: string) {
+      const write = () => fetch(`${cluster.url(id)}/kv/a`, { method: 'PUT', body: '1', headers });
+      await expect.poll(async () => (await write()).ok, PATIENCE).toBe(true);
+      const status = await fetch(`${cluster.url(id)}/status`, { headers });
+      const { leader, term } = (await status.json()) as { leader: string; term: number };
+      return { leader, term };
+    }
+    function block(id: string, ms: number): string {
+      const file = writeFile(String(cluster.pid(id)), String(ms));
+      process.kill(cluster.pid(id) as number, 'SIGUSR2');
+      return file;
+    }
+
+    const first = await writeAndFindLeader('n1');
+    const followers = IDS.filter((id) => id !== first.leader) as [string, string];
+    for (const blocked of [[first.leader], followers, ...soakOnly(IDS)]) {
+      const files = blocked.map((id) => block(id, BLOCKED_MS));
+      await expect.poll(() => files.some((file) => existsSync(file)), PATIENCE).toBe(false);
+      expect(await writeAndFindLeader(followers[0]), blocked.join()).toEqual(first);
+    }
+    expect(cluster.output(first.leader)).not.toContain('lost the connection');
+
+    block(first.leader, Number.POSITIVE_INFINITY);
+    const findLeader = async () => (await writeAndFindLeader(followers[0])).leader;
+    await expect.poll(findLeader, PATIENCE).toBeOneOf(followers);
+  },
+);
