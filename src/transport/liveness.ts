@@ -26,21 +26,21 @@ let thread: Worker | null | undefined;
 export class Liveness {
   readonly #intervalMs: number;
   readonly #identity: Identity;
-  readonly #warn: (text: string) => void;
+  readonly #listTargets: () => Targets;
   readonly #timer: NodeJS.Timeout;
   readonly #blockedAtMs = new Map<string, number>();
   #checkedInMs = monotonicMs();
 
-  constructor(
-    intervalMs: number,
-    identity: Identity,
-    listTargets: () => Targets,
-    warn: (text: string) => void,
-  ) {
+  constructor(intervalMs: number, identity: Identity, listTargets: () => Targets) {
     this.#intervalMs = intervalMs;
     this.#identity = identity;
-    this.#warn = warn;
-    this.#timer = setInterval(() => this.#checkIn(listTargets()), intervalMs).unref();
+    this.#listTargets = listTargets;
+    this.#timer = setInterval(() => this.checkIn(), intervalMs).unref();
+  }
+
+  /** Starts the thread, unless it runs. A node without peers needs none. */
+  start(warn: (text: string) => void): void {
+    if (thread === undefined) thread = startThread(warn);
   }
 
   markBlocked(node: string): void {
@@ -54,14 +54,13 @@ export class Liveness {
 
   close(): void {
     clearInterval(this.#timer);
-    this.#checkIn({ addresses: [], credentials: null });
+    this.checkIn({ addresses: [], credentials: null });
   }
 
-  #checkIn(targets: Targets): void {
+  checkIn(targets = this.#listTargets()): void {
     const checkIn: CheckIn = { ...targets, identity: this.#identity, intervalMs: this.#intervalMs };
     if (monotonicMs() - this.#checkedInMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
     this.#checkedInMs = monotonicMs();
-    if (thread === undefined && targets.addresses.length > 0) thread = startThread(this.#warn);
     thread?.postMessage(checkIn);
   }
 }

@@ -117,7 +117,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       [...peers].flatMap(([name, { incoming }]) => (isMember(name) ? [...incoming.values()] : [])),
   });
   const raises = format.raises.subscribe((raised) => tellAll('format', raised));
-  const liveness = heartbeatMs === undefined ? null : new Liveness(heartbeatMs, identity, listTargets, warn);
+  const liveness = heartbeatMs === undefined ? null : new Liveness(heartbeatMs, identity, listTargets);
   const isBlocked = (node: string) => liveness?.isBlocked(node) ?? false;
 
   function listTargets(): Targets {
@@ -130,6 +130,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     if (known !== undefined) return known;
     const peer = createPeer(linkTo(name, 'main'), linkTo(name, 'large'));
     peers.set(name, peer);
+    liveness?.start(warn);
     return peer;
   }
 
@@ -178,6 +179,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
 
   function reached(name: string, peer: Peer): void {
     onInfo(`connected to ${name} at ${book.of(name)}`);
+    liveness?.checkIn();
     peer.downSinceMs = null;
     peer.refusal = undefined;
     peer.hasWarned = false;
