@@ -99,8 +99,8 @@ export class Connection {
   }
 
   /** Shows the other end that this one is alive, and closes the connection if it has been silent for too long. */
-  tick(): void {
-    this.#silentTicks += 1;
+  tick(isPeerBlocked: boolean): void {
+    if (!isPeerBlocked) this.#silentTicks += 1;
     if (this.#silentTicks > SILENT_TICKS) this.drop(`unresponsive for ${(SILENT_TICKS * TICK_MS) / 1000} s`);
     else this.say(this.#splitter.isWithinLine ? 'receiving' : 'alive');
   }

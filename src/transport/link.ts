@@ -130,10 +130,10 @@ export class Link {
     this.#connection?.drop('the address has changed');
   }
 
-  tick(): void {
+  tick(isPeerBlocked: boolean): void {
     this.#ticks += 1;
     if (this.#state === 'idle' && this.#lane === 'main') this.#connectIfNeeded();
-    if (this.#state === 'open') this.#connection?.tick();
+    if (this.#state === 'open') this.#connection?.tick(isPeerBlocked);
     const limit = this.#state === 'opening' ? OPENING_TICKS : HANDSHAKE_TICKS;
     const isConnecting = this.#state === 'opening' || this.#state === 'handshake';
     if (isConnecting && this.#ticks > limit) this.#connection?.drop('no answer');

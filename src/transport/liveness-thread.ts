@@ -6,7 +6,7 @@ import type { CheckIn } from './liveness.ts';
 import { connectOnce, readHostAndPort } from './sockets.ts';
 
 /** A node that is blocked for longer may hang for good. The reports end, so that the others replace it. */
-const MAX_BLOCKED_MS = 3000;
+const MAX_BLOCKED_MS = 5000;
 
 /** The latest check-in of each node, by its start. */
 const latest = new Map<string, CheckIn>();

@@ -16,8 +16,11 @@ export type Targets = { readonly addresses: readonly string[]; readonly credenti
 /** What the event loop sends to the thread in each interval. The thread uses it if the next one is late. */
 export type CheckIn = Targets & { readonly identity: Identity; readonly intervalMs: number };
 
-/** A report counts for so many intervals, in which the next one or the node's own messages can arrive. */
-const VALID_INTERVALS = 4;
+/**
+ * A report counts for so many intervals, in which the next one or the node's own messages can arrive. An interval in
+ * which the receiver is blocked counts only once.
+ */
+const VALID_INTERVALS = 6;
 
 /** All nodes of a process share one thread. Null if it cannot run, for example because a bundler has left it out. */
 let thread: Worker | null | undefined;
@@ -28,14 +31,16 @@ export class Liveness {
   readonly #identity: Identity;
   readonly #listTargets: () => Targets;
   readonly #timer: NodeJS.Timeout;
-  readonly #blockedAtMs = new Map<string, number>();
-  #checkedInMs = monotonicMs();
+  /** The value of `#ticks` at the latest report about each node. */
+  readonly #blockedAt = new Map<string, number>();
+  #ticks = 0;
+  #tickedMs = monotonicMs();
 
   constructor(intervalMs: number, identity: Identity, listTargets: () => Targets) {
     this.#intervalMs = intervalMs;
     this.#identity = identity;
     this.#listTargets = listTargets;
-    this.#timer = setInterval(() => this.checkIn(), intervalMs).unref();
+    this.#timer = setInterval(() => this.#tick(), intervalMs).unref();
   }
 
   /** Starts the thread, unless it runs. A node without peers needs none. */
@@ -44,12 +49,12 @@ export class Liveness {
   }
 
   markBlocked(node: string): void {
-    this.#blockedAtMs.set(node, monotonicMs());
+    this.#blockedAt.set(node, this.#ticks);
   }
 
   isBlocked(node: string): boolean {
-    const atMs = this.#blockedAtMs.get(node);
-    return atMs !== undefined && monotonicMs() - atMs < VALID_INTERVALS * this.#intervalMs;
+    const tick = this.#blockedAt.get(node);
+    return tick !== undefined && this.#ticks - tick < VALID_INTERVALS;
   }
 
   close(): void {
@@ -59,9 +64,14 @@ export class Liveness {
 
   checkIn(targets = this.#listTargets()): void {
     const checkIn: CheckIn = { ...targets, identity: this.#identity, intervalMs: this.#intervalMs };
-    if (monotonicMs() - this.#checkedInMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
-    this.#checkedInMs = monotonicMs();
     thread?.postMessage(checkIn);
+  }
+
+  #tick(): void {
+    this.#ticks += 1;
+    if (monotonicMs() - this.#tickedMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
+    this.#tickedMs = monotonicMs();
+    this.checkIn();
   }
 }
 

@@ -282,7 +282,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   function tick(): void {
     ticks += 1;
     if (gossips && ticks % ANNOUNCE_TICKS === 0) tellAll('addresses', exchange.buildAnnouncement());
-    for (const [name, peer] of peers) if (!isBlocked(name)) tickPeer(peer);
+    for (const [name, peer] of peers) tickPeer(peer, isBlocked(name));
     for (const [connection, age] of unidentified) {
       if (age > HANDSHAKE_TICKS) connection.drop('it sent no handshake');
       unidentified.set(connection, age + 1);
@@ -345,8 +345,8 @@ function requireAddress(text: string): HostAndPort {
   throw new Error(`${text} is not an address: write a host and a port, such as 10.0.0.1:7001`);
 }
 
-function tickPeer({ main, large, incoming }: Peer): void {
-  for (const one of [main, large, ...incoming.keys()]) one.tick();
+function tickPeer({ main, large, incoming }: Peer, isBlocked: boolean): void {
+  for (const one of [main, large, ...incoming.keys()]) one.tick(isBlocked);
 }
 
 function createPeer(main: Link, large: Link): Peer {

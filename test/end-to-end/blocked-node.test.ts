@@ -10,12 +10,15 @@ const PATIENCE = { timeout: 60_000 };
 /** Longer than every election timeout, and than the time after which a silent connection is closed. */
 const BLOCKED_MS = 2000;
 
-/** Blocks the event loop, as a garbage collection would, for the time that the file named after the process holds. */
+/** Blocks the event loop, as a garbage collection would, for each time in the file named after the process. */
 const PRELOAD = `
 const { readFileSync, rmSync } = require('node:fs');
 const file = __dirname + '/' + process.pid;
-process.on('SIGUSR2', () => {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(readFileSync(file)));
+process.on('SIGUSR2', async () => {
+  for (const ms of readFileSync(file, 'utf8').split(',')) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(ms));
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
   rmSync(file);
 });`;
 
@@ -47,22 +50,27 @@ it.each(['with TLS', ...soakOnly('without TLS')])(
       const { leader, term } = (await status.json()) as { leader: string; term: number };
       return { leader, term };
     }
-    function block(id: string, ms: number): string {
-      const file = writeFile(String(cluster.pid(id)), String(ms));
+    function block(id: string, pausesMs: readonly number[]): string {
+      const file = writeFile(String(cluster.pid(id)), pausesMs.join());
       process.kill(cluster.pid(id) as number, 'SIGUSR2');
       return file;
     }
 
     const first = await writeAndFindLeader('n1');
     const followers = IDS.filter((id) => id !== first.leader) as [string, string];
-    for (const blocked of [[first.leader], followers, ...soakOnly(IDS)]) {
-      const files = blocked.map((id) => block(id, BLOCKED_MS));
+    const repeatedly = Array.from({ length: 8 }, () => 300);
+    for (const { blocked, pausesMs } of [
+      { blocked: [first.leader], pausesMs: [BLOCKED_MS, ...repeatedly] },
+      { blocked: followers, pausesMs: [BLOCKED_MS] },
+      ...soakOnly({ blocked: IDS, pausesMs: [BLOCKED_MS, BLOCKED_MS] }),
+    ]) {
+      const files = blocked.map((id) => block(id, pausesMs));
       await expect.poll(() => files.some((file) => existsSync(file)), PATIENCE).toBe(false);
       expect(await writeAndFindLeader(followers[0]), blocked.join()).toEqual(first);
     }
     expect(cluster.output(first.leader)).not.toContain('lost the connection');
 
-    block(first.leader, Number.POSITIVE_INFINITY);
+    block(first.leader, [Number.POSITIVE_INFINITY]);
     const findLeader = async () => (await writeAndFindLeader(followers[0])).leader;
     await expect.poll(findLeader, PATIENCE).toBeOneOf(followers);
   },
