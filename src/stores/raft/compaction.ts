@@ -1,10 +1,11 @@
+import { getHeapStatistics } from 'node:v8';
 import { ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import { roomForDeletions } from '../../storage/files/disk-space.ts';
+import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
 import { messageOf } from '../../util/format.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 
@@ -39,7 +40,7 @@ export class Compactor {
     const { use } = this.#watch;
     const { appliedIndex, keys } = this.#replica.state;
     if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
-    const lacksRoom = use.isFull || keys.deleted.unsaved > roomForDeletions(use) / 2;
+    const lacksRoom = use.isFull || keys.deleted.unsaved > limitDeletions(use) / 2;
     if (!lacksRoom || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {
@@ -87,4 +88,12 @@ export class Compactor {
   get #context() {
     return this.#replica.raft.snapshot.context;
   }
+}
+
+/**
+ * Returns how many `DeletedBytes` may wait for a checkpoint. They also bound the memory that the deletions take until
+ * then. An entry that exhausts the heap would end every node, and again at each restart.
+ */
+export function limitDeletions(disk: DiskUse): number {
+  return Math.min(roomForDeletions(disk), getHeapStatistics().heap_size_limit);
 }

@@ -13,6 +13,7 @@ import type { PeerTransport } from '../../transport/peer-transport.ts';
 import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { type Auditor, type AuditResult, differs } from './auditor.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
+import { limitDeletions } from './compaction.ts';
 import type { FullestDisk } from './growth-gate.ts';
 
 /** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
@@ -176,7 +177,7 @@ export class HealthMonitor {
     this.#hasLoggedLackOfRoom = lacksRoom;
   }
 
-  /** Returns the total of `DeletedBytes` that the disks of all members have room for; undefined if none has a disk. */
+  /** Returns the total of `DeletedBytes` that all members have room for; undefined if none has a disk. */
   findDeletionLimit(): number | undefined {
     let lowest = this.#ownDeletionLimit();
     for (const peer of this.#host.replica.raft.snapshot.context.peers) {
@@ -184,8 +185,7 @@ export class HealthMonitor {
       if (deletionLimit !== undefined && !this.#needsSnapshot(peer, appliedIndex))
         lowest = Math.min(lowest ?? deletionLimit, deletionLimit);
     }
-    // An elastic file system may report 2^63 free bytes, and followers accept only safe integers.
-    return lowest === undefined ? undefined : Math.min(lowest, Number.MAX_SAFE_INTEGER);
+    return lowest;
   }
 
   #needsSnapshot(peer: string, appliedIndex: number): boolean {
@@ -196,7 +196,7 @@ export class HealthMonitor {
   /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
   #ownDeletionLimit(): number | undefined {
     const { disk, replica } = this.#host;
-    if (disk !== null) this.#deletionLimit ??= replica.state.keys.deleted.saved + roomForDeletions(disk.use);
+    if (disk !== null) this.#deletionLimit ??= replica.state.keys.deleted.saved + limitDeletions(disk.use);
     return this.#deletionLimit;
   }
 

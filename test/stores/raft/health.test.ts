@@ -1,3 +1,4 @@
+import { getHeapStatistics } from 'node:v8';
 import { expect, it } from 'vitest';
 import { emptyLog } from '../../../machines/raft/log.ts';
 import { isKeyOperation } from '../../../src/protocol/key-shapes.ts';
@@ -23,8 +24,9 @@ function startLeader(freeBytes: number) {
   return { monitor, follower, hear };
 }
 
-it('followers accept the deletion limit of a file system that reports 8 EiB', () => {
+it('the heap limits deletions on a file system that reports 8 EiB, and followers accept that limit', () => {
   const deletionLimit = startLeader(2 ** 63).monitor.findDeletionLimit();
+  expect(deletionLimit).toBe(getHeapStatistics().heap_size_limit);
   expect(isKeyOperation({ type: 'delete', key: 'a', deletionLimit })).toBe(true);
 });
 

@@ -111,7 +111,7 @@ function estimateRemoval(key: string): number {
 
 function refuseDeletion(fitting: number): Refusal {
   const text =
-    `nothing was deleted: the fullest disk has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
+    `nothing was deleted: the disk or the memory of a member has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
     'Delete in parts, such as longer prefixes; each part makes room for the next within seconds';
   return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
 }
