@@ -23,7 +23,7 @@ const MIN_SLICE = 1 / 8;
 /** Entries that change more items than this, such as large deletions, leave a surplus. */
 const MAX_ITEMS_PER_ENTRY = 16;
 /** A commit takes one more slice for so many items of a checkpoint's surplus, up to a limit. */
-const SURPLUS = { itemsPerSlice: 2000, maxSlices: 16 } as const;
+const SURPLUS = { itemsPerSlice: 2000, maxSlices: 4 } as const;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
 type CheckpointJob<V> = {

@@ -6,9 +6,9 @@ export type Sliced<T = void> = Generator<number, T, undefined>;
 
 /** The cost of one slice: about 10 ms. */
 export const SLICE_COST = 2000;
-/** A `Slicer` also ends a slice after this time, because a key outside the file cache takes a hundred times as long. */
-const SLICE_MS = 25;
-/** It reads the clock after each part of this cost. */
+/** A slice also ends after this time. A cold file cache, or V8's incremental marking, makes steps many times slower. */
+export const SLICE_MS = 25;
+/** `advance` looks at the clock after each part of this cost. */
 const PART_COST = 32;
 /** The share of a slice that new work gets at once. Work that needs more counts as long. */
 const FIRST_SHARE = 1 / 8;
@@ -25,16 +25,20 @@ export function runToEnd<T>(work: Sliced<T>): T {
   return advance(work, Number.POSITIVE_INFINITY).value as T;
 }
 
-/** Runs work until it ends, or has cost `budget`. */
+/** Runs work until it ends, has cost `budget`, or is late. */
 export function advance<T>(
   work: Sliced<T>,
   budget: number,
+  isLate?: () => boolean,
 ): IteratorResult<undefined, T> & { readonly cost: number } {
+  let checkedCost = 0;
   for (let cost = 0; ; ) {
     const step = work.next();
     if (step.done) return { done: true, value: step.value, cost };
     cost += step.value;
-    if (cost >= budget) return { done: false, value: undefined, cost };
+    if (cost < budget && cost < checkedCost + PART_COST) continue;
+    if (cost >= budget || isLate?.()) return { done: false, value: undefined, cost };
+    checkedCost = cost;
   }
 }
 
@@ -122,12 +126,10 @@ export class Slicer {
   /** The returned cost is raised to the time that the work has taken. */
   #attempt({ work, fail }: Task, budget: number): { readonly done: boolean; readonly cost: number } {
     const startMs = this.#nowMs();
+    const measureCost = () => ((this.#nowMs() - startMs) * SLICE_COST) / SLICE_MS;
     try {
-      for (let cost = 0; ; ) {
-        const part = advance(work, Math.min(PART_COST, budget - cost));
-        cost = Math.max(cost + part.cost, ((this.#nowMs() - startMs) * SLICE_COST) / SLICE_MS);
-        if (part.done || cost >= budget) return { done: part.done === true, cost };
-      }
+      const { done = false, cost } = advance(work, budget, () => measureCost() >= budget);
+      return { done, cost: Math.max(cost, measureCost()) };
     } catch (error) {
       fail(error);
       return { done: true, cost: 0 };

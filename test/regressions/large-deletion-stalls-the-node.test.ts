@@ -3,13 +3,16 @@
  * checkpoint followed, and each start applied it again.
  */
 
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { yieldToEventLoop } from '../../src/host/clock.ts';
+import { ApplyQueue } from '../../src/replica/raft/apply-queue.ts';
 import { backupPages } from '../../src/replica/raft/backup.ts';
 import { DeletedBytes } from '../../src/replica/raft/keys/deleted-bytes.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
+import { askPlainly } from '../server/plain-request.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 
@@ -86,3 +89,53 @@ it('a backup can pause while it passes deleted keys, and has no lines for them',
   for await (const piece of formatBackup(header, backupPages(items.freeze()))) pieces.push(piece);
   expect(pieces.slice(1, 4)).toEqual(['', '', expect.stringContaining('kept')]);
 });
+
+it('the slices of a long entry end by the clock when each step takes 1 ms', () => {
+  const turns: (() => void)[] = [];
+  let nowMs = 0;
+  const queue = new ApplyQueue({
+    timers: { set: (_name, _ms, fire) => void turns.push(fire), clear() {} },
+    nowMs: () => nowMs,
+    onProgress() {},
+    endTurn() {},
+  });
+  function* deleteSlowly() {
+    for (; nowMs < 10_000; nowMs += 1) yield 1;
+  }
+  queue.add(deleteSlowly());
+  for (const takeTurn of turns) {
+    const startMs = nowMs;
+    takeTurn();
+    expect(nowMs - startMs).toBeLessThan(50);
+  }
+  expect([queue.isIdle, nowMs]).toEqual([true, 10_000]);
+});
+
+it.runIf(SOAK)(
+  'a deletion that would exhaust the heap is refused, and succeeds in parts',
+  { timeout: 900_000 },
+  async () => {
+    const [parts, partKeys] = [10, 40_000];
+    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=256`);
+    const cluster = await ServedCluster.start(['n1']).finally(() => vi.unstubAllEnvs());
+    onTestFinished(() => cluster.end());
+    const ask = (method: string, path: string, body?: object) =>
+      askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {});
+    const value = 'x'.repeat(400);
+    for (let first = 0; first < parts * partKeys; first += 100) {
+      const part = Math.floor(first / partKeys);
+      const success = Array.from({ length: 100 }, (_, i) => ({
+        type: 'put',
+        key: `jobs/${part}/${first + i}`,
+        value,
+      }));
+      expect(await ask('POST', '/txn', { success })).toMatchObject({ status: 200 });
+    }
+    expect(JSON.stringify(await ask('DELETE', '/kv?prefix=jobs/'))).toContain('Delete in parts');
+    for (let part = 0; part < parts; part += 1)
+      await expect
+        .poll(() => ask('DELETE', `/kv?prefix=jobs/${part}/`), { timeout: 120_000, interval: 500 })
+        .toMatchObject({ status: 200 });
+    expect((await ask('GET', '/kv?prefix=jobs/')).body.items).toEqual([]);
+  },
+);

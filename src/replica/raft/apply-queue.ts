@@ -1,9 +1,13 @@
 import type { Timers } from '../../runtime/ports.ts';
-import { advance, SLICE_COST, type Sliced } from '../../util/sliced.ts';
+import { advance, SLICE_COST, SLICE_MS, type Sliced } from '../../util/sliced.ts';
 import { unlessDamaged } from './state-items.ts';
+
+/** More time than an ordinary entry takes, even on a busy machine. */
+const ENTRY_MS = 1;
 
 type ApplyQueueHost = {
   readonly timers: Timers;
+  nowMs(): number;
   /** Called after each task, and before each pause. */
   onProgress(cost: number): void;
   endTurn(): void;
@@ -57,20 +61,20 @@ export class ApplyQueue {
     this.#host.timers.clear('apply');
   }
 
-  #runSlice(): void {
+  #runSlice(isLate?: () => boolean): void {
     this.#state = 'running';
     while (this.#state === 'running') {
       const [task] = this.#tasks;
       if (task === undefined) this.#state = 'idle';
       else if (this.#budget <= 0) this.#pause();
-      else unlessDamaged(() => this.#advance(task));
+      else unlessDamaged(() => this.#advance(task, isLate));
     }
   }
 
-  #advance(task: Sliced): void {
-    const { done, cost } = advance(task, this.#budget);
+  #advance(task: Sliced, isLate?: () => boolean): void {
+    const { done, cost } = advance(task, this.#budget, isLate);
     if (done) this.#tasks.shift();
-    this.#budget -= cost;
+    this.#budget = done ? this.#budget - cost : 0;
     this.#host.onProgress(cost);
   }
 
@@ -78,7 +82,8 @@ export class ApplyQueue {
     this.#state = 'paused';
     this.#budget = this.#sliceCost;
     this.#host.timers.set('apply', 0, () => {
-      this.#runSlice();
+      const endMs = this.#host.nowMs() + SLICE_MS + ENTRY_MS * (this.#budget - this.#sliceCost);
+      this.#runSlice(() => this.#host.nowMs() >= endMs);
       this.#host.endTurn();
     });
   }

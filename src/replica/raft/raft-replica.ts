@@ -121,6 +121,7 @@ export class RaftReplica {
     this.#queue = new ApplyQueue(
       {
         timers: ports.timers,
+        nowMs: () => ports.nowMs(),
         onProgress: (cost) => this.#reportApplied(cost),
         endTurn: () => this.endTurn(),
       },

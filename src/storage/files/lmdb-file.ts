@@ -15,6 +15,8 @@ const NOWHERE = -1;
 /** A node checks the leaves of a file up to this size at its start. */
 const WHOLE_CHECK_BYTES = 64 * 1024 * 1024;
 
+const SLAB_PAGES = 16;
+
 /** A leaf has the height 1, and an empty tree 0. */
 export type Tree = { readonly root: number; readonly height: number; readonly count: number };
 
@@ -30,6 +32,8 @@ export type Commit = {
 export class LmdbFile {
   readonly #path: string;
   #fd: number;
+  /** Memory for the next pages. In Node's shared pool, a cached page would keep many short-lived values alive. */
+  #slab = Buffer.alloc(0);
   /** Both are as of the latest call of `readCommits`. */
   pageBytes = 0;
   pages = 0;
@@ -52,7 +56,7 @@ export class LmdbFile {
    * Reads a page of a tree. The caller must check that it is complete.
    * @param into memory of the size of a page
    */
-  readPage(number: number, height: number, into?: Buffer): Page {
+  readPage(number: number, height: number, into = this.#allocatePage()): Page {
     return new Page(this.#read(number, this.pageBytes, height === 1 ? KIND.leaf : KIND.branch, into));
   }
 
@@ -84,6 +88,13 @@ export class LmdbFile {
   close(): void {
     if (this.#fd >= 0) closeSync(this.#fd);
     this.#fd = -1;
+  }
+
+  #allocatePage(): Buffer {
+    if (this.#slab.length < this.pageBytes) this.#slab = Buffer.allocUnsafeSlow(SLAB_PAGES * this.pageBytes);
+    const page = this.#slab.subarray(0, this.pageBytes);
+    this.#slab = this.#slab.subarray(this.pageBytes);
+    return page;
   }
 
   #read(number: number, length: number, kind: number, into?: Buffer): Buffer {
