@@ -1,4 +1,5 @@
-import { fmix32, hash } from '../../util/hash.ts';
+import { pack } from '../../protocol/packing.ts';
+import { crc32, fmix32 } from '../../util/hash.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ACTOR_PREFIXES } from './actor-tables.ts';
 import { CONTENTS, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
@@ -22,7 +23,7 @@ export function* hashState(items: FrozenItems): Sliced<number> {
   for (const chunk of items.readAll()) {
     for (const [name, value] of chunk)
       if (HASHED.some((prefix) => name.startsWith(prefix)))
-        sum = (sum + fmix32(hash(0, JSON.stringify([name, value])))) >>> 0;
+        sum = (sum + fmix32(crc32(pack([name, value])))) >>> 0;
     yield chunk.length;
   }
   return sum;
