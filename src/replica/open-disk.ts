@@ -17,7 +17,7 @@ import type { NodeOptions } from './replica.ts';
 /** What writes to a directory: one of our workloads, or a user's protocol with its name. */
 type DataKind = Workload | `the protocol ${string}`;
 
-/** The scrubber verifies about 20,000 records a second, which takes a tenth of a core. */
+/** The scrubber takes at most a sixth of a core. */
 const SCRUB = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
 
 /** The space that a data directory takes on its file system. */
