@@ -11,13 +11,12 @@ const MAX_BLOCKED_MS = 5000;
 /** The latest check-in of each node, by its start. */
 const latest = new Map<string, CheckIn>();
 
-parentPort?.on('message', (checkIn: CheckIn) => {
+parentPort?.on('message', async (checkIn: CheckIn) => {
   const { identity, addresses, intervalMs } = checkIn;
   if (addresses.length === 0) return void latest.delete(identity.start);
   latest.set(identity.start, checkIn);
-  setTimeout(() => {
-    for (const address of addresses) void reportWhileBlocked(checkIn, address);
-  }, 2 * intervalMs);
+  await sleep(2 * intervalMs);
+  for (const address of addresses) void reportWhileBlocked(checkIn, address);
 });
 
 async function reportWhileBlocked(checkIn: CheckIn, address: string): Promise<void> {

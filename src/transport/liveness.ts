@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { monotonicMs } from '../host/clock.ts';
+import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { builtModuleFile } from '../host/package.ts';
 import type { Identity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
@@ -30,7 +30,7 @@ export class Liveness {
   readonly #intervalMs: number;
   readonly #identity: Identity;
   readonly #listTargets: () => Targets;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timers = new NamedTimers();
   /** The value of `#ticks` at the latest report about each node. */
   readonly #blockedAt = new Map<string, number>();
   #ticks = 0;
@@ -40,7 +40,7 @@ export class Liveness {
     this.#intervalMs = intervalMs;
     this.#identity = identity;
     this.#listTargets = listTargets;
-    this.#timer = setInterval(() => this.#tick(), intervalMs).unref();
+    this.#tick();
   }
 
   /** Starts the thread, unless it runs. A node without peers needs none. */
@@ -58,7 +58,7 @@ export class Liveness {
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#timers.clearAll();
     this.checkIn({ addresses: [], credentials: null });
   }
 
@@ -72,6 +72,7 @@ export class Liveness {
     if (monotonicMs() - this.#tickedMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
     this.#tickedMs = monotonicMs();
     this.checkIn();
+    this.#timers.set('tick', this.#intervalMs, () => this.#tick());
   }
 }
 
