@@ -73,7 +73,7 @@ describe('a checkpoint that takes many commits', () => {
     const reader = disk.openSnapshot() as SnapshotReader;
     disk.checkpoint(
       at(2),
-      Array.from({ length: 20 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)]),
+      Array.from({ length: 300 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)]),
       () => {},
     );
     finish(engine);
