@@ -89,6 +89,9 @@ function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, va
 
 type Chunk = ReturnType<SnapshotReader['read']>;
 
+/** A read from the beginning to the end, which may repeat chunks. The audit has seen the records before `reached`. */
+type Pass = { readonly audit: Audit; reached: Key };
+
 /** Long names with the same beginning are stored in the order of their hashes. Those before the key `next` are sorted. */
 type Group = { readonly names: SortedMap<null>; next: Key };
 
@@ -104,10 +107,8 @@ export function openState<V>(
   close: () => void,
 ): SnapshotReader {
   const table = stateTable(state.generation);
-  /** Verifies a read from the beginning to the end; null if chunks are read in another order. */
-  let runningAudit: Audit | null = null;
-  /** The key after which the next chunk must begin for that. */
-  let expected: string | null = null;
+  const beginPass = (): Pass => ({ audit: new Audit(), reached: table });
+  const transfer = beginPass();
   const largeGroups = new Map<string, Group>();
 
   /**
@@ -120,7 +121,7 @@ export function openState<V>(
     return Array.isArray(content) ? [content[0] as string, undefined] : null;
   }
 
-  function readChunk(after: string | null, maxBytes: number, audit: Audit | null): Chunk {
+  function readChunk(after: string | null, maxBytes: number, pass: Pass | null): Chunk {
     const items: StateItem[] = [];
     let [bytes, skippedBytes] = [0, 0];
     for (const record of latestVersions(engine, following(table, after), state, true)) {
@@ -140,25 +141,27 @@ export function openState<V>(
       if (items.length > 0 && bytes + size > maxBytes) return { items, next: (items.at(-1) as StateItem)[0] };
       bytes += size;
       items.push(item as StateItem);
-      audit?.see(codec.fingerprint(record[1]));
+      if (pass !== null && record[0] >= pass.reached) pass.audit.see(codec.fingerprint(record[1]));
     }
-    audit?.expect(`the state at index ${checkpoint.index}`, state);
+    pass?.audit.expect(`the state at index ${checkpoint.index}`, state);
     return { items, next: null };
   }
 
-  function read(after: string | null, maxBytes: number): Chunk {
-    if (after === null) runningAudit = new Audit();
-    else if (after !== expected) runningAudit = null;
-    const chunk = readChunk(after, maxBytes, runningAudit);
-    expected = chunk.next;
+  function read(after: string | null, maxBytes: number, pass = transfer): Chunk {
+    const { from, to } = following(table, after);
+    // Another reader has begun this transfer.
+    if (from > pass.reached) return readChunk(after, maxBytes, null);
+    const chunk = readChunk(after, maxBytes, pass);
+    const end = chunk.next === null ? to : following(table, chunk.next).from;
+    if (end > pass.reached) pass.reached = end;
     return chunk;
   }
 
   function* readAll(): Iterable<readonly StateItem[]> {
-    const audit = new Audit();
+    const pass = beginPass();
     let after: string | null = null;
     do {
-      const chunk = readChunk(after, CHUNK_BYTES, audit);
+      const chunk = read(after, CHUNK_BYTES, pass);
       yield chunk.items;
       after = chunk.next;
     } while (after !== null);

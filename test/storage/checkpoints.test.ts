@@ -159,6 +159,24 @@ describe('a checkpoint that takes many commits', () => {
   });
 });
 
+describe('a snapshot that is being sent', () => {
+  it('ends with an error if an item is missing, although chunks were read twice', () => {
+    const { engine, disk } = begun();
+    function sendWithRetransmissions() {
+      const reader = disk.openSnapshot() as SnapshotReader;
+      const read: SnapshotReader['read'] = (after, maxBytes) => {
+        const chunk = reader.read(after, maxBytes);
+        for (const repeated of [after, null]) reader.read(repeated, 1);
+        return chunk;
+      };
+      return shown({ ...reader, read });
+    }
+    expect(sendWithRetransmissions()).toEqual({ old: MANY });
+    engine.records.set([...engine.keys('S', 'T')][MANY / 2] as string, null);
+    expect(sendWithRetransmissions).toThrow(`should have ${MANY} items and has ${MANY - 1}`);
+  });
+});
+
 describe('a snapshot that is being received', () => {
   it('and is interrupted in its first chunk does not mix with the next one', () => {
     const { engine, disk } = begun();
