@@ -4,12 +4,15 @@
  */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { rangeOfPrefix } from '../../machines/keys/values.ts';
 import { yieldToEventLoop } from '../../src/host/clock.ts';
 import { ApplyQueue } from '../../src/replica/raft/apply-queue.ts';
 import { backupPages } from '../../src/replica/raft/backup.ts';
 import { DeletedBytes } from '../../src/replica/raft/keys/deleted-bytes.ts';
+import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
+import { runToEnd } from '../../src/util/sliced.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { askPlainly } from '../server/plain-request.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
@@ -109,6 +112,22 @@ it('the slices of a long entry end by the clock when each step takes 1 ms', () =
     expect(nowMs - startMs).toBeLessThan(50);
   }
   expect([queue.isIdle, nowMs]).toEqual([true, 10_000]);
+});
+
+const DELETE_ALL = { type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false } as const;
+
+it.each([
+  { type: 'txn', compare: [], success: [DELETE_ALL], failure: [] },
+  { type: 'lease', action: 'revoke', id: '1' },
+] as const)('a refused deletion collects no more long keys than its limit allows: $type', (op) => {
+  const keys = new KeyStore(new StateItems(), 0);
+  runToEnd(keys.apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }, 1));
+  for (let index = 2; index < 50; index += 1)
+    runToEnd(keys.apply({ type: 'write', key: `jobs/${index}`.padEnd(8000), value: 1, lease: '1' }, index));
+  const check = vi.spyOn(keys.deleted, 'check');
+  const deletionLimit = 100_000;
+  expect(runToEnd(keys.apply({ ...op, deletionLimit }, 50))).toMatchObject({ reason: 'noRoomToDelete' });
+  expect(check.mock.lastCall?.[0].length).toBeLessThan(deletionLimit / 8000);
 });
 
 it.runIf(SOAK)(

@@ -64,19 +64,22 @@ export class DeletedBytes {
     this.#reserved = 0;
   }
 
-  /** Returns how many deletions `check` accepts at most. */
-  countFitting({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): number {
-    return Math.max(0, Math.floor((deletionLimit - this.#total) / PAGE_BYTES));
+  /** Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit. */
+  createBudget({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): (key: string) => boolean {
+    let total = this.#total;
+    return (key) => {
+      total += estimateRemoval(key);
+      return total <= deletionLimit;
+    };
   }
 
   /** Refuses writes whose deletions exceed the leader's limit. */
-  check(writes: Plan['writes'], { deletionLimit }: Stamps): Refusal | null {
-    if (deletionLimit === undefined) return null;
-    let [total, fitting] = [this.#total, 0];
+  check(writes: Plan['writes'], stamps: Stamps): Refusal | null {
+    const fits = this.createBudget(stamps);
+    let fitting = 0;
     for (const [key, state] of writes) {
       if (state !== null) continue;
-      total += estimateRemoval(key);
-      if (total > deletionLimit) return refuseDeletion(fitting);
+      if (!fits(key)) return refuseDeletion(fitting);
       fitting += 1;
     }
     return null;

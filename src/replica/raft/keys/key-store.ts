@@ -210,7 +210,8 @@ export class KeyStore {
     const decision = this.leases.apply(op);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
-      const deletions = (yield* this.leases.listKeys(id)).map((key) => [key, null] as const);
+      const keys = yield* this.leases.listKeys(id, this.deleted.createBudget(op));
+      const deletions = keys.map((key) => [key, null] as const);
       const refusal = yield* this.#writeAtomically(deletions, op);
       if (refusal !== null) return refusal;
       this.leases.remove(id);
@@ -225,7 +226,7 @@ export class KeyStore {
       leases: this.leases,
       revision: this.#writeRevision,
       format: JSON_RESULT,
-      maxDeletions: this.deleted.countFitting(transaction),
+      fitsDeletion: this.deleted.createBudget(transaction),
     };
     const plan = yield* planTransaction(transaction, setting);
     if (plan.type === 'error') return plan;

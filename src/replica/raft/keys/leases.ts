@@ -76,9 +76,12 @@ export class Leases {
     return this.#listNames(LEASES);
   }
 
-  /** Lists the keys of a lease in order, as they are when the work begins. */
-  listKeys(id: string): Sliced<Bytes[]> {
-    return this.#listNames(`${LEASED}${id}/`);
+  /**
+   * Lists the keys of a lease in order, as they are when the work begins.
+   * @param fits the first key for which it returns false is the last of the list
+   */
+  listKeys(id: string, fits?: (key: Bytes) => boolean): Sliced<Bytes[]> {
+    return this.#listNames(`${LEASED}${id}/`, fits);
   }
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
@@ -158,13 +161,16 @@ export class Leases {
     return effect;
   }
 
-  *#listNames(prefix: string): Sliced<string[]> {
+  *#listNames(prefix: string, fits?: (name: string) => boolean): Sliced<string[]> {
     const items = this.#items.freeze();
     try {
       const names: string[] = [];
       for (const [name, item] of walk(items, prefix)) {
-        if (item !== undefined) names.push(name.slice(prefix.length));
         yield costOf(name.length);
+        if (item === undefined) continue;
+        const rest = name.slice(prefix.length);
+        names.push(rest);
+        if (fits?.(rest) === false) break;
       }
       return names;
     } finally {

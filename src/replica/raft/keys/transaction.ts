@@ -49,6 +49,8 @@ const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
 const SCANNED_KEY_BYTES = 500;
 /** `estimateResult` reads at most so many keys. */
 const ESTIMATED_KEYS = 500;
+/** A parsed object can take many times its size in memory. A deletion keeps so many, and reads the others twice. */
+const MAX_KEPT_OBJECTS = 10_000;
 /** The cost of searching the history for a past revision. */
 const PAST_COST = 100;
 /** About the length of a step's result without its keys, and of a key's other fields. */
@@ -70,8 +72,8 @@ export type Setting = {
   /** The revision of its writes. */
   readonly revision: number;
   readonly format: ResultFormat;
-  /** The caller refuses a plan that deletes more keys than this, so a deletion need not look for further ones. */
-  readonly maxDeletions?: number;
+  /** Takes each deleted key. Once it returns false, the caller will refuse the plan, so the deletion ends. */
+  readonly fitsDeletion?: (key: Bytes) => boolean;
 };
 
 /** What a transaction answers, and what it writes, in order. */
@@ -386,8 +388,9 @@ class Draft {
       if (item === undefined) continue;
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
-      this.#write(key, null, item);
-      if (count > (this.#setting.maxDeletions ?? count)) break;
+      const isObject = typeof item[1] === 'object' && item[1] !== null;
+      this.#write(key, null, isObject && this.writes.length >= MAX_KEPT_OBJECTS ? undefined : item);
+      if (this.#setting.fitsDeletion?.(key) === false) break;
     }
     return { type: 'delete', revision: this.#revision, count, previous };
   }
