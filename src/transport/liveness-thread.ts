@@ -5,9 +5,6 @@ import { monotonicMs, sleep } from '../host/clock.ts';
 import type { CheckIn } from './liveness.ts';
 import { connectOnce, readHostAndPort } from './sockets.ts';
 
-/** A node that is blocked for longer may hang for good. The reports end, so that the others replace it. */
-const MAX_BLOCKED_MS = 5000;
-
 /** The latest check-in of each node, by its start. */
 const latest = new Map<string, CheckIn>();
 
@@ -20,10 +17,10 @@ parentPort?.on('message', async (checkIn: CheckIn) => {
 });
 
 async function reportWhileBlocked(checkIn: CheckIn, address: string): Promise<void> {
-  const { identity, intervalMs, credentials } = checkIn;
+  const { identity, intervalMs, graceMs, credentials } = checkIn;
   const place = readHostAndPort(address);
   if (place === null) return;
-  const endMs = monotonicMs() + MAX_BLOCKED_MS;
+  const endMs = monotonicMs() + graceMs;
   let socket: Socket | null = null;
   let attempts = 0;
   while (latest.get(identity.start) === checkIn && monotonicMs() < endMs) {

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { builtModuleFile } from '../host/package.ts';
+import { messageOf } from '../util/format.ts';
 import type { Identity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 
@@ -14,13 +15,26 @@ import type { Credentials } from './sockets.ts';
 export type Targets = { readonly addresses: readonly string[]; readonly credentials: Credentials };
 
 /** What the event loop sends to the thread in each interval. The thread uses it if the next one is late. */
-export type CheckIn = Targets & { readonly identity: Identity; readonly intervalMs: number };
+export type CheckIn = Targets & {
+  readonly identity: Identity;
+  readonly intervalMs: number;
+  /** For how long the thread may report. */
+  readonly graceMs: number;
+};
 
 /**
  * A report counts for so many intervals, in which the next one or the node's own messages can arrive. An interval in
  * which the receiver is blocked counts only once.
  */
 const VALID_INTERVALS = 6;
+
+/** A node that is blocked for longer may hang for good. The reports end, so that the others replace it. */
+const MAX_PAUSE_MS = 5000;
+/**
+ * A node that is blocked nearly all the time must be replaced, too. So its pauses draw on a budget, and each interval in
+ * which it runs adds several intervals to that.
+ */
+const BUDGET = { maxMs: 15_000, refillIntervals: 3 } as const;
 
 /** All nodes of a process share one thread. Null if it cannot run, for example because a bundler has left it out. */
 let thread: Worker | null | undefined;
@@ -33,6 +47,7 @@ export class Liveness {
   readonly #timers = new NamedTimers();
   /** The value of `#ticks` at the latest report about each node. */
   readonly #blockedAt = new Map<string, number>();
+  #budgetMs: number = BUDGET.maxMs;
   #ticks = 0;
   #tickedMs = monotonicMs();
 
@@ -63,13 +78,21 @@ export class Liveness {
   }
 
   checkIn(targets = this.#listTargets()): void {
-    const checkIn: CheckIn = { ...targets, identity: this.#identity, intervalMs: this.#intervalMs };
+    const checkIn: CheckIn = {
+      ...targets,
+      identity: this.#identity,
+      intervalMs: this.#intervalMs,
+      graceMs: Math.min(MAX_PAUSE_MS, this.#budgetMs),
+    };
     thread?.postMessage(checkIn);
   }
 
   #tick(): void {
     this.#ticks += 1;
-    if (monotonicMs() - this.#tickedMs > 2 * this.#intervalMs) this.markBlocked(this.#identity.id);
+    const blockedMs = Math.max(0, monotonicMs() - this.#tickedMs - 2 * this.#intervalMs);
+    if (blockedMs > 0) this.markBlocked(this.#identity.id);
+    const leftMs = Math.max(0, this.#budgetMs - blockedMs);
+    this.#budgetMs = Math.min(BUDGET.maxMs, leftMs + BUDGET.refillIntervals * this.#intervalMs);
     this.#tickedMs = monotonicMs();
     this.checkIn();
     this.#timers.set('tick', this.#intervalMs, () => this.#tick());
@@ -79,10 +102,17 @@ export class Liveness {
 function startThread(warn: (text: string) => void): Worker | null {
   const file = builtModuleFile('liveness-thread');
   if (!existsSync(file)) return null;
-  const started = new Worker(file, { execArgv: [], env: {} });
-  started.on('error', ({ message }: Error) =>
-    warn(`the liveness thread has failed, so a long pause of this node can cause an election: ${message}`),
-  );
-  started.unref();
-  return started;
+  const warnOfFailure = (error: unknown) =>
+    warn(
+      `the liveness thread has failed, so a long pause of this node can cause an election: ${messageOf(error)}`,
+    );
+  try {
+    const started = new Worker(file, { execArgv: [], env: {} }).on('error', warnOfFailure);
+    started.unref();
+    return started;
+  } catch (error) {
+    // Node's permission model forbids threads without --allow-worker.
+    warnOfFailure(error);
+    return null;
+  }
 }

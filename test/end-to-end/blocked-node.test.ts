@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ServedCluster } from '../server/served-cluster.ts';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 
 const IDS = ['n1', 'n2', 'n3'];
 const TOKEN = 'an-admin-token-for-the-blocked-nodes';
@@ -22,40 +22,44 @@ process.on('SIGUSR2', async () => {
   rmSync(file);
 });`;
 
+async function startCluster(security: string) {
+  const cluster = await ServedCluster.plan(IDS);
+  onTestFinished(() => cluster.end());
+  const writeFile = (name: string, text: string) => {
+    writeFileSync(join(cluster.directory, name), text, { mode: 0o600 });
+    return join(cluster.directory, name);
+  };
+  const options = security === 'with TLS' ? ['--token-file', writeFile('tokens', `${TOKEN} admin`)] : [];
+  vi.stubEnv(
+    'NODE_OPTIONS',
+    `${process.env.NODE_OPTIONS ?? ''} --require "${writeFile('block.cjs', PRELOAD)}"`,
+  );
+  for (const id of IDS) cluster.run(id, ...options);
+  vi.unstubAllEnvs();
+  await Promise.all(IDS.map((id) => cluster.ready(id)));
+
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  async function writeAndFindLeader(id: string) {
+    const write = () => fetch(`${cluster.url(id)}/kv/a`, { method: 'PUT', body: '1', headers });
+    await expect.poll(async () => (await write()).ok, PATIENCE).toBe(true);
+    const status = await fetch(`${cluster.url(id)}/status`, { headers });
+    const { leader, term } = (await status.json()) as { leader: string; term: number };
+    return { leader, term };
+  }
+  function block(id: string, pausesMs: readonly number[]): string {
+    const file = writeFile(String(cluster.pid(id)), pausesMs.join());
+    process.kill(cluster.pid(id) as number, 'SIGUSR2');
+    return file;
+  }
+  return { cluster, writeAndFindLeader, block };
+}
+
 // A machine that stops whole processes for an election timeout causes an election, too. Hence the retries.
 it.each(['with TLS', ...soakOnly('without TLS')])(
   'a blocked event loop causes no election unless it stays blocked, %s',
   { retry: 2, timeout: 120_000 },
   async (security) => {
-    const cluster = await ServedCluster.plan(IDS);
-    onTestFinished(() => cluster.end());
-    const writeFile = (name: string, text: string) => {
-      writeFileSync(join(cluster.directory, name), text, { mode: 0o600 });
-      return join(cluster.directory, name);
-    };
-    const options = security === 'with TLS' ? ['--token-file', writeFile('tokens', `${TOKEN} admin`)] : [];
-    vi.stubEnv(
-      'NODE_OPTIONS',
-      `${process.env.NODE_OPTIONS ?? ''} --require "${writeFile('block.cjs', PRELOAD)}"`,
-    );
-    for (const id of IDS) cluster.run(id, ...options);
-    vi.unstubAllEnvs();
-    await Promise.all(IDS.map((id) => cluster.ready(id)));
-
-    const headers = { authorization: `Bearer ${TOKEN}` };
-    async function writeAndFindLeader(id: string) {
-      const write = () => fetch(`${cluster.url(id)}/kv/a`, { method: 'PUT', body: '1', headers });
-      await expect.poll(async () => (await write()).ok, PATIENCE).toBe(true);
-      const status = await fetch(`${cluster.url(id)}/status`, { headers });
-      const { leader, term } = (await status.json()) as { leader: string; term: number };
-      return { leader, term };
-    }
-    function block(id: string, pausesMs: readonly number[]): string {
-      const file = writeFile(String(cluster.pid(id)), pausesMs.join());
-      process.kill(cluster.pid(id) as number, 'SIGUSR2');
-      return file;
-    }
-
+    const { cluster, writeAndFindLeader, block } = await startCluster(security);
     const first = await writeAndFindLeader('n1');
     const followers = IDS.filter((id) => id !== first.leader) as [string, string];
     const repeatedly = Array.from({ length: 8 }, () => 300);
@@ -75,3 +79,33 @@ it.each(['with TLS', ...soakOnly('without TLS')])(
     await expect.poll(findLeader, PATIENCE).toBeOneOf(followers);
   },
 );
+
+it.runIf(SOAK)(
+  'a leader that runs only briefly between long pauses is replaced',
+  { timeout: 120_000 },
+  async () => {
+    const { writeAndFindLeader, block } = await startCluster('without TLS');
+    const { leader } = await writeAndFindLeader('n1');
+    const followers = IDS.filter((id) => id !== leader) as [string, string];
+    block(leader, new Array(100).fill(BLOCKED_MS));
+    const findLeader = async () => (await writeAndFindLeader(followers[0])).leader;
+    await expect.poll(findLeader, PATIENCE).toBeOneOf(followers);
+  },
+);
+
+it.runIf(SOAK)('nodes that may not start a thread warn of it, and serve', async () => {
+  const cluster = await ServedCluster.plan(IDS);
+  onTestFinished(() => cluster.end());
+  const flag = process.allowedNodeEnvironmentFlags.has('--permission')
+    ? '--permission'
+    : '--experimental-permission';
+  const network = process.allowedNodeEnvironmentFlags.has('--allow-net') ? '--allow-net' : '';
+  vi.stubEnv(
+    'NODE_OPTIONS',
+    `${flag} ${network} --allow-fs-read=* --allow-fs-write=* --allow-addons --allow-child-process`,
+  );
+  for (const id of IDS) cluster.run(id);
+  vi.unstubAllEnvs();
+  await Promise.all(IDS.map((id) => cluster.ready(id)));
+  expect(cluster.output('n1')).toContain('the liveness thread has failed');
+});
