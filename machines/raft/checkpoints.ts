@@ -20,6 +20,9 @@ const NOTHING: readonly RaftEffect[] = [];
  */
 const DOWNTIME = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
 
+/** A parsed entry takes up to so many times its `bytes` in memory, if it consists of tiny arrays or objects. */
+const MAX_EXPANSION = 32;
+
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
 function isDue(
   settings: RaftContext['settings'],
@@ -93,13 +96,10 @@ export function isAwaited(
 }
 
 /** The checkpoint is durable and replaces the log before it, except for a tail. */
-export function compactLog(
-  context: RaftContext,
-  { index, items = 0 }: EventOf<RaftEvent, 'checkpoint.durable'>,
-): Patch {
+export function compactLog(context: RaftContext, event: EventOf<RaftEvent, 'checkpoint.durable'>): Patch {
   const { log, memberships, snapshots } = context;
   const { checkpointing } = snapshots;
-  const through = compactionPoint(context, index, items);
+  const through = compactionPoint(context, event);
   const compacts = through > log.base.index;
   return {
     snapshots: { ...snapshots, checkpoint: checkpointing, checkpointing: null },
@@ -123,8 +123,12 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  *     1 … 70       71 … 90            91 … 100    101 …
  *     truncated    for the follower   tail        not in the checkpoint
  */
-function compactionPoint({ log, settings, progress }: RaftContext, index: number, items: number): number {
-  const { trailingEntries, checkpointBytes, retainedBytes } = settings;
+function compactionPoint(
+  { log, settings, progress }: RaftContext,
+  { index, items = 0, lacksMemory }: EventOf<RaftEvent, 'checkpoint.durable'>,
+): number {
+  const { trailingEntries, checkpointBytes } = settings;
+  const retainedBytes = settings.retainedBytes / (lacksMemory ? MAX_EXPANSION : 1);
   let from = tailOf(log, index, trailingEntries, checkpointBytes);
   for (const { active, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;

@@ -286,9 +286,14 @@ export type RaftEvent =
   | { readonly type: 'checkpoint.requested' }
   /**
    * The checkpoint at `index` is durable. The more `items` it has, the more log a leader keeps for a follower that is
-   * down. Without them it keeps none.
+   * down. Without them it keeps none. A leader that `lacksMemory` keeps much less for any follower.
    */
-  | { readonly type: 'checkpoint.durable'; readonly index: number; readonly items?: number }
+  | {
+      readonly type: 'checkpoint.durable';
+      readonly index: number;
+      readonly items?: number;
+      readonly lacksMemory?: boolean;
+    }
   /** The checkpoint at `index` was not written, because the disk has no room for it. */
   | { readonly type: 'checkpoint.skipped'; readonly index: number }
   /** The disk no longer has the checkpoint that `to` is receiving. */

@@ -1,11 +1,17 @@
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { freshSeed } from './entropy.ts';
 
 /** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
 const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
 const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
+
+/** Garbage counts too. V8 collects it halfway to the limit at the latest, so a third of the heap or more is live then. */
+export function isHeapNearlyFull(): boolean {
+  const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics();
+  return usedBytes > (2 / 3) * limitBytes;
+}
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
 export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {

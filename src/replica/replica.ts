@@ -57,6 +57,8 @@ export type ReplicaOptions = {
   readonly historyBytes?: number;
   /** Whether the disk has room for a checkpoint of the present state. Default: always. */
   readonly hasRoomForCheckpoint?: () => boolean;
+  /** Whether the heap is nearly full. Default: never. */
+  readonly lacksMemory?: () => boolean;
   /** Returns the total of `DeletedBytes` that all members' disks have room for. Default, or undefined: no limit. */
   readonly findDeletionLimit?: () => number | undefined;
   /** How much work on the replicated state a turn may do, as `Sliced` counts it. Tests choose small slices. */

@@ -103,12 +103,12 @@ export class RaftChart {
   }
 
   /** Makes the requested checkpoint durable, with so many items. */
-  completeCheckpoint(items = 0): readonly RaftEffect[] {
+  completeCheckpoint(items = 0, lacksMemory = false): readonly RaftEffect[] {
     const checkpoint = this.checkpointing;
     if (checkpoint === null) throw new Error(`${this.id} has asked for no checkpoint`);
     this.checkpointing = null;
     this.disk = { ...this.disk, checkpoint };
-    return this.step({ type: 'checkpoint.durable', index: checkpoint.index, items });
+    return this.step({ type: 'checkpoint.durable', index: checkpoint.index, items, lacksMemory });
   }
 
   /** The same node after a crash, restored from its disk. */

@@ -68,6 +68,7 @@ export class RaftReplica {
   readonly #queue: ApplyQueue;
   readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasRoomForCheckpoint: () => boolean;
+  readonly #lacksMemory: ReplicaOptions['lacksMemory'];
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
@@ -112,6 +113,7 @@ export class RaftReplica {
       options.historyBytes,
     );
     this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
+    this.#lacksMemory = options.lacksMemory;
     this.#state = new AppliedState(this.state, ports.disk, {
       onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
       endTurn: () => this.endTurn(),
@@ -411,7 +413,12 @@ export class RaftReplica {
   }
 
   #reportCheckpoint(index: number, items: number): void {
-    const event = { type: 'checkpoint.durable', index, ...(!this.#isFreeingSpace && { items }) } as const;
+    const event = {
+      type: 'checkpoint.durable',
+      index,
+      ...(!this.#isFreeingSpace && { items }),
+      ...(this.#lacksMemory?.() && { lacksMemory: true }),
+    } as const;
     this.#isFreeingSpace = false;
     this.#core.tell(event);
   }

@@ -1,6 +1,7 @@
 import { type Observable, Subject } from 'rxjs';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { isMember } from '../../../machines/raft/membership.ts';
+import { hasActiveMajority } from '../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import type { Answer } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
@@ -9,6 +10,7 @@ import { notSupported } from '../../actors/model/errors.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
+import { isHeapNearlyFull } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
@@ -125,6 +127,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
         hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
+        lacksMemory: isHeapNearlyFull,
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
         types,
@@ -175,8 +178,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { transport } = this.#options;
     if (delays === 0 || transport.isTransferring) return true;
     if (delays < MAX_OWN_DELAYS && transport.isBlocked(this.id)) return true;
-    const { leader, peers } = this.replica.raft.snapshot.context;
-    if (leader === this.id) return peers.some((peer) => transport.isBlocked(peer));
+    const { context } = this.replica.raft.snapshot;
+    const { leader, peers } = context;
+    // The quorum check also notices a hung disk, so it waits only if it would fail.
+    if (leader === this.id)
+      return !hasActiveMajority(context) && peers.some((peer) => transport.isBlocked(peer));
     return leader !== null && transport.isBlocked(leader);
   }
 

@@ -1,0 +1,42 @@
+/** An empty object takes three bytes of JSON and about 64 of the heap. Limits that counted only the former ended nodes. */
+
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { askPlainly } from '../server/plain-request.ts';
+import { ServedCluster } from '../server/served-cluster.ts';
+import { SOAK } from '../support/more.ts';
+
+const createObjects = (length: number) => Array.from({ length }, () => ({}));
+
+async function startWithKeys(ids: readonly string[], count: number, value: unknown) {
+  vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=768`);
+  const cluster = await ServedCluster.start(ids, '--election-timeout-ms', '3000').finally(() =>
+    vi.unstubAllEnvs(),
+  );
+  onTestFinished(() => cluster.end());
+  const succeed = (method: string, path: string, body?: object) =>
+    expect
+      .poll(() => askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {}), {
+        timeout: 180_000,
+      })
+      .toMatchObject({ status: 200 });
+  for (let first = 0; first < count; first += 100) {
+    const success = Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `jobs/${first + i}`, value }));
+    await succeed('POST', '/txn', { success });
+  }
+  return { cluster, succeed };
+}
+
+describe.runIf(SOAK)('values with many small objects do not exhaust the heap', { timeout: 900_000 }, () => {
+  it('in a deletion of nearly as many keys as are allowed', async () => {
+    const { succeed } = await startWithKeys(['n1'], 195_000, createObjects(63));
+    await succeed('DELETE', '/kv?prefix=jobs/');
+  });
+
+  it('in the log that a leader keeps for a follower that is down', async () => {
+    const { cluster, succeed } = await startWithKeys(['n1', 'n2', 'n3'], 20_000, 1);
+    await succeed('POST', '/leader', { to: 'n1' });
+    await cluster.stop('n3');
+    const value = createObjects(30_000);
+    for (let count = 0; count < 700; count += 1) await succeed('PUT', '/kv/a', value);
+  });
+});
