@@ -227,11 +227,8 @@ export class AppliedState {
 function readChunk(reader: SnapshotReader, after: string | null, messageBytes: number): Omit<Chunk, 'after'> {
   const parts = reader.count > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
   let chunk = reader.read(after, messageBytes);
-  for (
-    let part = 1;
-    part < parts && chunk.next !== null && chunk.items.length < LARGE_CHUNK.items;
-    part += 1
-  ) {
+  for (let part = 1; part < parts; part += 1) {
+    if (chunk.next === null || chunk.items.length >= LARGE_CHUNK.items) break;
     // Only a part with a single item can be larger than a message. It travels alone.
     if (chunk.items.length === 1) break;
     const { items, next } = reader.read(chunk.next, messageBytes);

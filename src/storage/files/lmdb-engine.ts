@@ -191,7 +191,9 @@ type Stats = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | '
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 
-const OPTIONS: RootDatabaseOptions & Record<string, unknown> = {
+type UndeclaredOptions = Record<'maxFreeSpaceToLoad' | 'maxFreeSpaceToRetain', number>;
+
+const OPTIONS: RootDatabaseOptions & UndeclaredOptions = {
   // Completes both syncs before it reports a commit.
   overlappingSync: false,
   noSubdir: false,
