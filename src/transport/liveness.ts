@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { monotonicMs, NamedTimers } from '../host/clock.ts';
 import { builtModuleFile } from '../host/package.ts';
-import { messageOf } from '../util/format.ts';
 import type { Identity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 
@@ -102,17 +101,10 @@ export class Liveness {
 function startThread(warn: (text: string) => void): Worker | null {
   const file = builtModuleFile('liveness-thread');
   if (!existsSync(file)) return null;
-  const warnOfFailure = (error: unknown) =>
-    warn(
-      `the liveness thread has failed, so a long pause of this node can cause an election: ${messageOf(error)}`,
-    );
-  try {
-    const started = new Worker(file, { execArgv: [], env: {} }).on('error', warnOfFailure);
-    started.unref();
-    return started;
-  } catch (error) {
-    // Node's permission model forbids threads without --allow-worker.
-    warnOfFailure(error);
-    return null;
-  }
+  const started = new Worker(file, { execArgv: [], env: {} });
+  started.on('error', ({ message }: Error) =>
+    warn(`the liveness thread has failed, so a long pause of this node can cause an election: ${message}`),
+  );
+  started.unref();
+  return started;
 }

@@ -92,20 +92,3 @@ it.runIf(SOAK)(
     await expect.poll(findLeader, PATIENCE).toBeOneOf(followers);
   },
 );
-
-it.runIf(SOAK)('nodes that may not start a thread warn of it, and serve', async () => {
-  const cluster = await ServedCluster.plan(IDS);
-  onTestFinished(() => cluster.end());
-  const flag = process.allowedNodeEnvironmentFlags.has('--permission')
-    ? '--permission'
-    : '--experimental-permission';
-  const network = process.allowedNodeEnvironmentFlags.has('--allow-net') ? '--allow-net' : '';
-  vi.stubEnv(
-    'NODE_OPTIONS',
-    `${flag} ${network} --allow-fs-read=* --allow-fs-write=* --allow-addons --allow-child-process`,
-  );
-  for (const id of IDS) cluster.run(id);
-  vi.unstubAllEnvs();
-  await Promise.all(IDS.map((id) => cluster.ready(id)));
-  expect(cluster.output('n1')).toContain('the liveness thread has failed');
-});
