@@ -18,7 +18,7 @@ import type { Codec } from './records.ts';
 import type { Found } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
-import { emptySuperblock, type Identity, type Superblock } from './superblock.ts';
+import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
 import { Audit, latestVersions, openState, readItemRecord } from './table.ts';
 
 /** The most garbage records that one commit removes, for each slice of a checkpoint that it has room for. */
@@ -39,6 +39,7 @@ export class DurableDisk<V> implements Disk {
   readonly #callbacks = new Callbacks();
   /** The open readers, each with the batch whose state it sees. */
   readonly #readers = new Map<SnapshotReader, number>();
+  readonly #chunkTallies = new WeakMap<Checkpoint, Map<string, Tally>>();
   /** Replaced records of the state, which can be removed when no reader is left that was opened before `batch`. */
   readonly #stillRead: { readonly batch: number; readonly garbage: readonly Garbage[] }[] = [];
   /** The superblock of the latest durable batch. */
@@ -129,7 +130,9 @@ export class DurableDisk<V> implements Disk {
   openSnapshot(): SnapshotReader | null {
     const { checkpoint, state } = this.#durable;
     if (checkpoint === null) return null;
-    const reader = openState(this.#engine, this.#codec, checkpoint, state, () => {
+    const tallies = this.#chunkTallies.get(checkpoint) ?? new Map();
+    this.#chunkTallies.set(checkpoint, tallies);
+    const reader = openState(this.#engine, this.#codec, checkpoint, state, tallies, () => {
       this.#readers.delete(reader);
       this.#release();
     });

@@ -19,7 +19,7 @@ import {
 } from './keys.ts';
 import type { Codec } from './records.ts';
 import { damaged } from './storage-error.ts';
-import { isValid, type Superblock, type Tally, type Validity } from './superblock.ts';
+import { EMPTY, isValid, type Superblock, type Tally, type Validity } from './superblock.ts';
 
 /** `readAll` yields chunks of about this size. A chunk of `read` also ends when it has skipped so much. */
 const CHUNK_BYTES = 128 * 1024;
@@ -56,8 +56,18 @@ export function* latestVersions<V>(
 
 /** Counts the items that are read from a table, and compares them with the tally in the superblock. */
 export class Audit {
-  #count = 0;
-  #sum = 0;
+  #count: number;
+  #sum: number;
+
+  /** @param before the tally of the items that precede the first one read */
+  constructor(before: Tally = EMPTY) {
+    this.#count = before.count;
+    this.#sum = before.sum;
+  }
+
+  get tally(): Tally {
+    return { count: this.#count, sum: this.#sum };
+  }
 
   see(fingerprint: number): void {
     this.#count += 1;
@@ -89,14 +99,13 @@ function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, va
 
 type Chunk = ReturnType<SnapshotReader['read']>;
 
-/** A read from the beginning to the end, which may repeat chunks. The audit has seen the records before `reached`. */
-type Pass = { readonly audit: Audit; reached: Key };
-
 /** Long names with the same beginning are stored in the order of their hashes. Those before the key `next` are sorted. */
 type Group = { readonly names: SortedMap<null>; next: Key };
 
 /**
  * Reads the state at a checkpoint. The disk keeps this state until the reader is closed.
+ * @param tallies maps the end of each chunk to the tally of the items up to it. All readers of a checkpoint share it, so
+ *   a transfer stays audited when a chunk is repeated, or another reader continues
  * @param close called when the reader is closed
  */
 export function openState<V>(
@@ -104,11 +113,10 @@ export function openState<V>(
   codec: Codec<V>,
   checkpoint: Checkpoint,
   state: Superblock['state'],
+  tallies: Map<string, Tally>,
   close: () => void,
 ): SnapshotReader {
   const table = stateTable(state.generation);
-  const beginPass = (): Pass => ({ audit: new Audit(), reached: table });
-  const transfer = beginPass();
   const largeGroups = new Map<string, Group>();
 
   /**
@@ -121,7 +129,7 @@ export function openState<V>(
     return Array.isArray(content) ? [content[0] as string, undefined] : null;
   }
 
-  function readChunk(after: string | null, maxBytes: number, pass: Pass | null): Chunk {
+  function readChunk(after: string | null, maxBytes: number, audit: Audit | null): Chunk {
     const items: StateItem[] = [];
     let [bytes, skippedBytes] = [0, 0];
     for (const record of latestVersions(engine, following(table, after), state, true)) {
@@ -141,27 +149,30 @@ export function openState<V>(
       if (items.length > 0 && bytes + size > maxBytes) return { items, next: (items.at(-1) as StateItem)[0] };
       bytes += size;
       items.push(item as StateItem);
-      if (pass !== null && record[0] >= pass.reached) pass.audit.see(codec.fingerprint(record[1]));
+      audit?.see(codec.fingerprint(record[1]));
     }
-    pass?.audit.expect(`the state at index ${checkpoint.index}`, state);
+    audit?.expect(`the state at index ${checkpoint.index}`, state);
     return { items, next: null };
   }
 
-  function read(after: string | null, maxBytes: number, pass = transfer): Chunk {
-    const { from, to } = following(table, after);
-    // Another reader has begun this transfer.
-    if (from > pass.reached) return readChunk(after, maxBytes, null);
-    const chunk = readChunk(after, maxBytes, pass);
-    const end = chunk.next === null ? to : following(table, chunk.next).from;
-    if (end > pass.reached) pass.reached = end;
+  function read(after: string | null, maxBytes: number): Chunk {
+    const before = after === null ? EMPTY : tallies.get(after);
+    // No transfer does this: one that another process has begun starts again.
+    if (before === undefined) return readChunk(after, maxBytes, null);
+    const audit = new Audit(before);
+    const chunk = readChunk(after, maxBytes, audit);
+    if (chunk.next === null) return chunk;
+    const known = tallies.get(chunk.next);
+    if (known === undefined) tallies.set(chunk.next, audit.tally);
+    else audit.expect(`the beginning of the state at index ${checkpoint.index}`, known);
     return chunk;
   }
 
   function* readAll(): Iterable<readonly StateItem[]> {
-    const pass = beginPass();
+    const audit = new Audit();
     let after: string | null = null;
     do {
-      const chunk = read(after, CHUNK_BYTES, pass);
+      const chunk = readChunk(after, CHUNK_BYTES, audit);
       yield chunk.items;
       after = chunk.next;
     } while (after !== null);

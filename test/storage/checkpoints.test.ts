@@ -161,8 +161,7 @@ describe('a checkpoint that takes many commits', () => {
 
 describe('a snapshot that is being sent', () => {
   it('ends with an error if an item is missing, although chunks were read twice', () => {
-    const { engine, disk } = begun();
-    function sendWithRetransmissions() {
+    function sendWithRetransmissions(disk: DurableDisk<Uint8Array>) {
       const reader = disk.openSnapshot() as SnapshotReader;
       const read: SnapshotReader['read'] = (after, maxBytes) => {
         const chunk = reader.read(after, maxBytes);
@@ -171,9 +170,28 @@ describe('a snapshot that is being sent', () => {
       };
       return shown({ ...reader, read });
     }
-    expect(sendWithRetransmissions()).toEqual({ old: MANY });
+    expect(sendWithRetransmissions(begun().disk)).toEqual({ old: MANY });
+    const { engine, disk } = begun();
     engine.records.set([...engine.keys('S', 'T')][MANY / 2] as string, null);
-    expect(sendWithRetransmissions).toThrow(`should have ${MANY} items and has ${MANY - 1}`);
+    expect(() => sendWithRetransmissions(disk)).toThrow(`should have ${MANY} items and has ${MANY - 1}`);
+  });
+
+  it.each([1, MANY / 2, MANY - 1])(
+    'ends with an error without item %i, although new readers continue it',
+    (lost) => {
+      const { engine, disk } = begun();
+      const open = () => disk.openSnapshot() as SnapshotReader;
+      engine.records.set([...engine.keys('S', 'T')][lost] as string, null);
+      expect(() => shown({ ...open(), read: (after) => open().read(after, 1000) })).toThrow('should have');
+    },
+  );
+
+  it('ends with an error if an item is lost between two reads of a chunk', () => {
+    const { engine, disk } = begun();
+    const reader = disk.openSnapshot() as SnapshotReader;
+    expect(shown(reader)).toEqual({ old: MANY });
+    engine.records.set([...engine.keys('S', 'T')][1] as string, null);
+    expect(() => shown(reader)).toThrow('should have');
   });
 });
 
