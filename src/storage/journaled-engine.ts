@@ -26,6 +26,8 @@ export type JournalFiles = {
 
 /** The batches are also moved to the inner engine when the memory has this many records. */
 const FOLD_RECORDS = 20_000;
+/** A batch waits for the inner engine when the journal has so many times the bytes or records that start a move. */
+const MAX_BACKLOG = 16;
 /** One commit to the inner engine has at most so many. Passing them on blocks the node for some milliseconds. */
 const COMMIT_RECORDS = 2000;
 /**
@@ -61,6 +63,8 @@ export class JournaledEngine implements Engine<Bytes> {
   /** The number of writes that have not ended. */
   #writes = 0;
   #isAppending = false;
+  /** Repeats the commit that waits for the inner engine. */
+  #retryCommit: (() => void) | null = null;
   /** The callbacks of `flush` that wait for the next move to the inner engine. */
   readonly #flushes: Done[] = [];
   /** The callback of `stop`; null before that call. */
@@ -144,6 +148,10 @@ export class JournaledEngine implements Engine<Bytes> {
     // The node has synced everything that it has acknowledged before it closes the directory.
     if (this.#onStopped !== null) return;
     if (this.#failure !== null) return done(this.#failure);
+    if (this.#standby === null && this.#backlog >= MAX_BACKLOG) {
+      this.#retryCommit = () => this.commit(batch, done);
+      return;
+    }
     this.#number += 1;
     const frame = serializeFrame({ number: this.#number, batch });
     this.#journalBytes += frame.length;
@@ -178,6 +186,9 @@ export class JournaledEngine implements Engine<Bytes> {
       this.#failure ??= failure;
       if (this.#failure === null) succeeded();
       else failed(this.#failure);
+      const retry = this.#retryCommit;
+      this.#retryCommit = null;
+      retry?.();
       this.#writes -= 1;
       if (this.#writes === 0) this.#onStopped?.();
     };
@@ -188,11 +199,13 @@ export class JournaledEngine implements Engine<Bytes> {
     if (this.#flushes.length > 0 && !this.#isAppending && this.#onStopped === null) this.#foldIfDue();
   }
 
+  /** The size of the journal in use, where 1 is enough to move it to the inner engine. */
+  get #backlog(): number {
+    return Math.max(this.#journalBytes / this.#files.foldBytes, this.#top.size / FOLD_RECORDS);
+  }
+
   #foldIfDue(): void {
-    const isDue =
-      this.#flushes.length > 0 ||
-      this.#journalBytes >= this.#files.foldBytes ||
-      this.#top.size >= FOLD_RECORDS;
+    const isDue = this.#flushes.length > 0 || this.#backlog >= 1;
     if (!isDue || this.#standby === null) return;
     const full = this.#journal;
     this.#folding = this.#top;

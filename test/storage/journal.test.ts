@@ -1,6 +1,9 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import type { Done } from '../../src/storage/draft.ts';
 import { type Frame, PAGE_BYTES, readFrames, serializeFrame } from '../../src/storage/journal.ts';
+import { JournaledEngine, type JournalFiles } from '../../src/storage/journaled-engine.ts';
+import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 
 const SECTOR = 512;
@@ -168,3 +171,31 @@ describe('a journal', () => {
     }
   });
 });
+
+it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
+  'a journal stops growing while the database is slow, and passes on its result: %j',
+  (result) => {
+    const files: JournalFiles = {
+      paths: ['a', 'b'],
+      foldBytes: PAGE_BYTES,
+      read: () => null,
+      create: (done) => done(null),
+      clear: (_path, done) => done(null),
+      append: (_path, _frame, done) => done(null),
+    };
+    const database = new MemoryEngine<Uint8Array>();
+    const opened = vi.fn();
+    JournaledEngine.open(files, database, opened);
+    const engine: JournaledEngine = opened.mock.lastCall?.[0];
+    const slow: Done[] = [];
+    database.commit = (_batch, done) => void slow.push(done as Done);
+
+    const results: unknown[] = [];
+    let begun = 0;
+    for (; begun === results.length && begun < 100; begun += 1)
+      engine.commit([[`key ${begun}`, text('value')]], (failure) => results.push(failure));
+    expect(begun).toBeLessThan(20);
+    slow[0]?.(result);
+    expect(results.slice(begun - 1)).toEqual([result]);
+  },
+);
