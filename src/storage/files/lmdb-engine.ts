@@ -207,7 +207,8 @@ const OPTIONS: RootDatabaseOptions & UndeclaredOptions = {
   maxReaders: 8,
   // Each freed page is inserted into a sorted array. At the default length of 50,000, that dominates the cost of a commit.
   maxFreeSpaceToLoad: 5000,
-  maxFreeSpaceToRetain: 7500,
+  // A longer list that is retained never loads newly freed pages, so large values would keep growing the file.
+  maxFreeSpaceToRetain: 5000,
 };
 
 /** Error codes for a lack of space: of the device, the quota, the file size limit, and LMDB's map. */
