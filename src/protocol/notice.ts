@@ -8,6 +8,7 @@ export type Notice = {
     | 'deleted keys'
     | 'unreplicated writes'
     | 'slow follower'
+    | 'overdue lease'
     | 'disk full'
     | 'disk free'
     | 'impossible message'

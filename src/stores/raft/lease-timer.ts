@@ -1,5 +1,6 @@
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
+import type { Notice } from '../../protocol/notice.ts';
 import { MAX_LEAD_MS } from '../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
@@ -12,6 +13,11 @@ const LOG_TIME_MS = MAX_LEAD_MS / 2;
 export const MAX_OPEN_EXPIRIES = 500;
 /** A refused expiry is proposed again after this many ticks. */
 const RETRY_TICKS = 20;
+/** Writes wait while a lease's keys are counted. If they are too many again, the pause is so many times that long. */
+const REST_FACTOR = 20;
+
+/** When to propose an expiry again, and how often it has been refused for lack of room. */
+type Retry = { readonly tick: number; readonly refusals: number };
 
 type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (answer: Answer) => void) => void;
 
@@ -20,19 +26,26 @@ export class LeaseTimer {
   readonly #replica: RaftReplica;
   readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
   readonly #propose: Propose;
+  readonly #notify: (notice: Notice) => void;
   #openExpiries = 0;
-  /** The leases whose expiry has failed, each with the tick at which to propose it again. */
-  readonly #failed = new Map<string, number>();
+  /** The leases whose expiry has failed. */
+  readonly #failed = new Map<string, Retry>();
   /** The time of the lease clock at which this leader has started to count. */
   #startMs = 0;
   #isLoggingTime = false;
   #ticks = 0;
   #isTicking = false;
 
-  constructor(replica: RaftReplica, ports: Pick<Ports, 'nowMs' | 'timers'>, propose: Propose) {
+  constructor(
+    replica: RaftReplica,
+    ports: Pick<Ports, 'nowMs' | 'timers'>,
+    propose: Propose,
+    notify: (notice: Notice) => void,
+  ) {
     this.#replica = replica;
     this.#ports = ports;
     this.#propose = propose;
+    this.#notify = notify;
   }
 
   /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
@@ -63,20 +76,30 @@ export class LeaseTimer {
   }
 
   #expireDue(): void {
-    for (const [id, retryTick] of this.#failed) {
-      if (retryTick > this.#ticks) break;
+    for (const [id, { tick, refusals }] of this.#failed) {
+      if (tick > this.#ticks) continue;
       this.#failed.delete(id);
-      this.#expire(id);
+      this.#expire(id, refusals);
     }
     const room = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
-    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id);
+    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id, 0);
   }
 
-  #expire(id: string): void {
+  #expire(id: string, earlierRefusals: number): void {
+    const startTick = this.#ticks;
     this.#openExpiries += 1;
     this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) => {
       this.#openExpiries -= 1;
-      if (outcome.type === 'error') this.#failed.set(id, this.#ticks + RETRY_TICKS);
+      if (outcome.type !== 'error') return;
+      const isRefused = outcome.reason === 'noRoomToDelete';
+      // The first refusal may have waited behind another deletion, which has taken the room.
+      const restTicks = isRefused && earlierRefusals > 0 ? REST_FACTOR * (this.#ticks - startTick) : 0;
+      this.#failed.set(id, {
+        tick: this.#ticks + Math.max(RETRY_TICKS, restTicks),
+        refusals: earlierRefusals + Number(isRefused),
+      });
+      if (isRefused && earlierRefusals === 1)
+        this.#notify({ kind: 'overdue lease', text: describeOverdue(id) });
     });
   }
 
@@ -90,4 +113,11 @@ export class LeaseTimer {
       this.#isLoggingTime = false;
     });
   }
+}
+
+function describeOverdue(id: string): string {
+  return (
+    `the lease ${id} cannot expire: the disk or the memory of a member has no room to delete all its keys at once. ` +
+    `If this lasts, delete some of them; GET /leases/${id} lists them`
+  );
 }

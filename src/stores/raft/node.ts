@@ -179,7 +179,7 @@ export class ClusterNode implements NodeCore {
     this.keys = replica.state.keys;
     for (const slicer of this.#slicers) slicer.pace(ports, options.sliceCost);
     this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
-    const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done));
+    const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done), notify);
     this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
       const [before, restore] = [this.#restore, replica.state.restoreStatus];

@@ -15,6 +15,7 @@ function startLeader(count = 1) {
   const uncommitted: ((isStamped: boolean) => void)[] = [];
   const timers: (() => void)[] = [];
   const limits = { deletionLimit: Number.MAX_SAFE_INTEGER };
+  const notices: string[] = [];
   let nowMs = 0;
   const apply = (op: Entry['op']) => {
     const number = state.appliedIndex + 1;
@@ -31,6 +32,7 @@ function startLeader(count = 1) {
       const stamped = { ...stamp(op), ...limits };
       uncommitted.push((isStamped) => apply(isStamped ? stamped : op).map(done));
     },
+    ({ text }) => notices.push(text),
   );
   /** Lets time pass, and returns the number of leases. */
   const pass = (ms: number, { stepMs = 100, commits = true } = {}) => {
@@ -49,7 +51,7 @@ function startLeader(count = 1) {
   };
   const grant = (id: string, ttlMs: number) => apply(stamp({ type: 'lease', action: 'grant', id, ttlMs }));
   for (let id = 1; id <= count; id += 1) grant(String(id), 5000);
-  return { state, timers, limits, apply, grant, elect, pass };
+  return { state, timers, limits, notices, apply, grant, elect, pass };
 }
 
 it.each([
@@ -107,6 +109,23 @@ it('an expiry for which a disk has no room delays no other, and is proposed agai
   expect(pass(6100)).toBe(1);
   limits.deletionLimit = Number.MAX_SAFE_INTEGER;
   expect(pass(2000)).toBe(0);
+});
+
+it('a lease with too many keys is logged once, and its slow refusals leave time for other writes', () => {
+  const { state, apply, limits, notices, pass } = startLeader();
+  apply({ type: 'write', key: 'a', value: 1, lease: '1' });
+  limits.deletionLimit = 0;
+  const scans = vi.spyOn(state.keys.leases, 'listKeys');
+  while (scans.mock.calls.length < 2) {
+    pass(5000, { commits: false });
+    pass(100);
+  }
+  pass(50_000);
+  expect(scans).toHaveBeenCalledTimes(2);
+  pass(50_000);
+  expect(notices).toEqual([expect.stringContaining('the lease 1 cannot expire')]);
+  apply({ type: 'delete', key: 'a' });
+  expect(pass(2100)).toBe(0);
 });
 
 it('a recovery, which may have lost renewals, starts each TTL again', () => {
