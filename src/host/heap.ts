@@ -7,10 +7,12 @@ const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15
 const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
+/** The limit of this thread's heap, which `--max-old-space-size` sets. */
+export const HEAP_BYTES = getHeapStatistics().heap_size_limit;
+
 /** Garbage counts too. V8 collects it halfway to the limit at the latest, so a third of the heap or more is live then. */
 export function isHeapNearlyFull(): boolean {
-  const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics();
-  return usedBytes > (2 / 3) * limitBytes;
+  return getHeapStatistics().used_heap_size > (2 / 3) * HEAP_BYTES;
 }
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */

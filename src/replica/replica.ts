@@ -57,6 +57,8 @@ export type ReplicaOptions = {
   readonly historyBytes?: number;
   /** Whether the disk has room for a checkpoint of the present state. Default: always. */
   readonly hasRoomForCheckpoint?: () => boolean;
+  /** The limit of the heap, which bounds the read cache and the changes between two checkpoints. Default: none. */
+  readonly heapBytes?: number | undefined;
   /** Whether the heap is nearly full. Default: never. */
   readonly lacksMemory?: () => boolean;
   /** Returns the total of `DeletedBytes` that all members' disks have room for. Default, or undefined: no limit. */

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { getHeapStatistics } from 'node:v8';
 import * as v from 'valibot';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
@@ -8,6 +7,7 @@ import type { OnError } from '../actors/executor/ports.ts';
 import { MAX_PROMISES } from '../actors/model/sources.ts';
 import { STOP_TIMEOUT_MS } from '../actors/owner/ports.ts';
 import { randomId } from '../host/entropy.ts';
+import { HEAP_BYTES } from '../host/heap.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import type { Machines } from '../protocol/machine-types.ts';
@@ -339,9 +339,9 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       // The checkpoint interval is a trade-off. A short one rewrites hot keys more often. A long one holds more changes
       // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
-      checkpointBytes: 6 * 1024 * 1024,
+      checkpointBytes: Math.min(6 * 1024 * 1024, Math.floor(HEAP_BYTES / 128)),
       // Caps the log that the leader keeps in memory for a follower while that follower receives a snapshot.
-      retainedBytes: Math.floor(getHeapStatistics().heap_size_limit / 4),
+      retainedBytes: Math.floor(HEAP_BYTES / 4),
       graceChecks: Math.ceil(CATCH_UP_GRACE_MS / electionTimeoutMs),
       electionTimeoutMs,
       heartbeatMs,

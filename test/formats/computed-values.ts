@@ -6,6 +6,8 @@ import { Codec } from '../../src/actors/model/values.ts';
 import { DerivedKeys } from '../../src/actors/step/keys.ts';
 import { DigestTrie } from '../../src/replica/gossip/digest-trie.ts';
 import { ActorTables } from '../../src/replica/raft/actor-tables.ts';
+import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
+import { hashState } from '../../src/replica/raft/state-hash.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { encodeClientId } from '../../src/stores/postgres/rows.ts';
 import { runToEnd } from '../../src/util/sliced.ts';
@@ -34,13 +36,15 @@ export function listComputedValues(): string[] {
     new Uint8Array([1]),
     new URL('a:b'),
   ];
+  const items = createActorItems();
   const values = {
     'derived key': [new DerivedKeys(['t/a', 'timer', 'k']).create(['child', ODD_TEXT])],
     'client id': [ODD_TEXT, 'k'.repeat(200), 'k'.repeat(201)].map((id) => encodeClientId(id).key),
     digests: [trie.digests('')],
     declaration: describeState(root),
     value: rich.map((value) => new Codec().encode([value], String)),
-    item: listActorItems(),
+    item: [...items.scan('')],
+    'state hash': [items, createKeyItems()].map((state) => runToEnd(hashState(state.freeze()))),
   };
   return Object.entries(values).flatMap(([kind, list]) =>
     list.map((one) => `${kind}: ${JSON.stringify(one)}`),
@@ -48,7 +52,7 @@ export function listComputedValues(): string[] {
 }
 
 /** Returns the items of an actor whose history fills a block, and of deleted actors. */
-function listActorItems(): unknown[] {
+function createActorItems(): StateItems {
   const items = new StateItems();
   const tables = new ActorTables(items);
   const row: ActorRow = {
@@ -67,5 +71,15 @@ function listActorItems(): unknown[] {
     runToEnd(tables.apply({ ...change, name }, ++revision));
     runToEnd(tables.apply({ name, timeMs: 4, row: null }, ++revision));
   }
-  return [...items.scan('')];
+  return items;
+}
+
+/** Returns the items of a lease, with a short and a long value. */
+function createKeyItems(): StateItems {
+  const items = new StateItems();
+  const keys = new KeyStore(items, 0);
+  runToEnd(keys.apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }, 1));
+  runToEnd(keys.apply({ type: 'write', key: 'ä', value: { a: ODD_TEXT }, lease: '1' }, 2));
+  runToEnd(keys.apply({ type: 'write', key: 'long', value: 'ä'.repeat(2000) }, 3));
+  return items;
 }

@@ -4,7 +4,10 @@
  */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { createMachine } from 'xstate';
+import { transactionOf } from '../../machines/keys/transactions.ts';
 import { rangeOfPrefix } from '../../machines/keys/values.ts';
+import type { ClientOperation } from '../../machines/operations.ts';
 import { yieldToEventLoop } from '../../src/host/clock.ts';
 import { ApplyQueue } from '../../src/replica/raft/apply-queue.ts';
 import { backupPages } from '../../src/replica/raft/backup.ts';
@@ -12,11 +15,15 @@ import { DeletedBytes } from '../../src/replica/raft/keys/deleted-bytes.ts';
 import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
+import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { runToEnd } from '../../src/util/sliced.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
+import { EtcdClient } from '../server/etcd/etcd-client.ts';
 import { askPlainly } from '../server/plain-request.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
+import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
+import { freePorts } from '../support/ports.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 
 ignoreStalls();
@@ -114,6 +121,40 @@ it('the slices of a long entry end by the clock when each step takes 1 ms', () =
   expect([queue.isIdle, nowMs]).toEqual([true, 10_000]);
 });
 
+it('a follower takes checkpoints between the deletions that it has missed, and then restarts', async () => {
+  const heapBytes = 200_000;
+  const cluster = new RaftCluster(() => createMachine({}), {}, { heapBytes });
+  await cluster.run();
+  const follower = cluster.hosts.find((host) => !host.leads) as SimulatedHost;
+  const keysOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.keys as KeyStore;
+  const prefixes = [...'abcdefgh'];
+  for (const prefix of prefixes)
+    for (let number = 0; number < 40; number += 1)
+      cluster.begin({ type: 'write', key: prefix + number, value: 1 });
+  await cluster.run();
+
+  cluster.isolated = follower;
+  for (const prefix of prefixes.slice(1)) {
+    const { saved, unsaved } = keysOf(cluster.leader).deleted;
+    const deletion = transactionOf({ ...DELETE_ALL, range: rangeOfPrefix(prefix) });
+    cluster.begin({ ...deletion, deletionLimit: saved + unsaved + heapBytes } as ClientOperation);
+    await cluster.run(200);
+  }
+  const { deleted } = keysOf(follower);
+  const unsaved: number[] = [];
+  deleted.add = (key) => {
+    DeletedBytes.prototype.add.call(deleted, key);
+    unsaved.push(deleted.unsaved);
+  };
+  cluster.isolated = null;
+  await cluster.run();
+  expect(unsaved).toHaveLength(7 * 40);
+  expect(Math.max(...unsaved)).toBeLessThan(heapBytes);
+
+  await cluster.restart();
+  expect(cluster.hosts.map((host) => [...keysOf(host).scan(rangeOfPrefix(''))].length)).toEqual([40, 40, 40]);
+});
+
 const DELETE_ALL = { type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false } as const;
 
 it.each([
@@ -124,10 +165,11 @@ it.each([
   runToEnd(keys.apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }, 1));
   for (let index = 2; index < 50; index += 1)
     runToEnd(keys.apply({ type: 'write', key: `jobs/${index}`.padEnd(8000), value: 1, lease: '1' }, index));
-  const check = vi.spyOn(keys.deleted, 'check');
   const deletionLimit = 100_000;
+  const fits = vi.fn(keys.deleted.createBudget({ deletionLimit }));
+  keys.deleted.createBudget = () => fits;
   expect(runToEnd(keys.apply({ ...op, deletionLimit }, 50))).toMatchObject({ reason: 'noRoomToDelete' });
-  expect(check.mock.lastCall?.[0].length).toBeLessThan(deletionLimit / 8000);
+  expect(fits.mock.calls.length).toBeLessThan(deletionLimit / 8000);
 });
 
 it.runIf(SOAK)(
@@ -156,5 +198,37 @@ it.runIf(SOAK)(
         .poll(() => ask('DELETE', `/kv?prefix=jobs/${part}/`), { timeout: 120_000, interval: 500 })
         .toMatchObject({ status: 200 });
     expect((await ask('GET', '/kv?prefix=jobs/')).body.items).toEqual([]);
+  },
+);
+
+it.runIf(SOAK)(
+  'a small heap takes a lease with many long keys, and refuses to list or delete them at once',
+  { timeout: 900_000 },
+  async () => {
+    const address = `127.0.0.1:${await freePorts(1)}`;
+    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=256`);
+    const cluster = await ServedCluster.start(['n1'], '--etcd', address).finally(() => vi.unstubAllEnvs());
+    onTestFinished(() => cluster.end());
+    const ask = (method: string, path: string, body?: object) =>
+      askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {});
+    const lease = (await ask('POST', '/leases', { ttlMs: 3_600_000 })).body.id;
+    for (let first = 0; first < 8000; first += 100) {
+      const success = Array.from({ length: 100 }, (_, i) => ({
+        type: 'put',
+        key: `${first + i}€`.padEnd(8000),
+        value: 1,
+        lease,
+      }));
+      await expect
+        .poll(() => ask('POST', '/txn', { success }), { timeout: 60_000 })
+        .toMatchObject({ status: 200 });
+    }
+    const listing = await new EtcdClient(`http://${address}`).call('lease/timetolive', {
+      ID: lease,
+      keys: true,
+    });
+    expect(listing.message).toContain('in pages');
+    expect((await ask('DELETE', `/leases/${lease}`)).body.text).toContain('Delete in parts');
+    expect(await ask('DELETE', '/kv?prefix=1')).toMatchObject({ status: 200 });
   },
 );

@@ -9,7 +9,7 @@ import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 it.for(['leader', 'follower'])(
   'a %s answers a deletion that takes longer than the deadline',
   async (role) => {
-    const cluster = new RaftCluster(() => createMachine({}), {}, 10);
+    const cluster = new RaftCluster(() => createMachine({}), {}, { sliceCost: 10 });
     await cluster.run();
     for (let i = 0; i < 100; i += 1) cluster.begin({ type: 'write', key: `k${i}`, value: i });
     await cluster.run(500);

@@ -1,15 +1,17 @@
 /** An empty object takes three bytes of JSON and about 64 of the heap. Limits that counted only the former ended nodes. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { EtcdClient } from '../server/etcd/etcd-client.ts';
 import { askPlainly } from '../server/plain-request.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
 import { SOAK } from '../support/more.ts';
+import { freePorts } from '../support/ports.ts';
 
 const createObjects = (length: number) => Array.from({ length }, () => ({}));
 
-async function startWithKeys(ids: readonly string[], count: number, value: unknown) {
+async function startWithKeys(ids: readonly string[], count: number, value: unknown, ...options: string[]) {
   vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=768`);
-  const cluster = await ServedCluster.start(ids, '--election-timeout-ms', '3000').finally(() =>
+  const cluster = await ServedCluster.start(ids, '--election-timeout-ms', '3000', ...options).finally(() =>
     vi.unstubAllEnvs(),
   );
   onTestFinished(() => cluster.end());
@@ -30,6 +32,17 @@ describe.runIf(SOAK)('values with many small objects do not exhaust the heap', {
   it('in a deletion of nearly as many keys as are allowed', async () => {
     const { succeed } = await startWithKeys(['n1'], 195_000, createObjects(63));
     await succeed('DELETE', '/kv?prefix=jobs/');
+  });
+
+  it('in the largest reads and sorts of the etcd port', async () => {
+    const address = `127.0.0.1:${await freePorts(1)}`;
+    await startWithKeys(['n1'], 80_000, createObjects(63), '--etcd', address);
+    const client = new EtcdClient(`http://${address}`);
+    const range = { key: btoa('jobs/'), range_end: btoa('jobs0') };
+    for (const request of [range, { ...range, sort_target: 'MOD', sort_order: 'DESCEND' }]) {
+      const responses = await Promise.all([1, 2, 3].map(() => client.call('kv/range', request)));
+      expect(responses.map(({ kvs }) => kvs?.length)).toEqual([80_000, 80_000, 80_000]);
+    }
   });
 
   it('in the log that a leader keeps for a follower that is down', async () => {

@@ -5,6 +5,7 @@ import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import { BLOCKED } from './apply-queue.ts';
 import { estimateSize, isDamage, unlessDamaged } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
@@ -51,6 +52,10 @@ const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
  */
 export class AppliedState {
   readonly state: ReplicatedState;
+  /** A checkpoint has begun, and is not durable yet. */
+  isCheckpointing = false;
+  /** The size of the entries that were applied since the latest checkpoint began. */
+  appliedBytes = 0;
   /** The entry whose application has begun and not ended. */
   applying: Entry | null = null;
   readonly #disk: Disk;
@@ -84,8 +89,11 @@ export class AppliedState {
     return this.#readers.size;
   }
 
-  /** Applies committed entries. `takeApplied` returns their results. */
-  *apply(firstIndex: number, entries: readonly Entry[]): Sliced {
+  /**
+   * Applies committed entries. `takeApplied` returns their results.
+   * @param admit called before each entry, until it returns true
+   */
+  *apply(firstIndex: number, entries: readonly Entry[], admit?: (entry: Entry) => boolean): Sliced {
     // Skip entries that are already part of a snapshot that was installed while they were waiting.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return;
     let index = firstIndex;
@@ -93,9 +101,11 @@ export class AppliedState {
       const watchCost = this.state.keys.watches.takeCost();
       this.#applied.watchCost += watchCost;
       yield 1 + watchCost;
+      while (admit?.(entry) === false) yield BLOCKED;
       this.applying = entry;
       const result = yield* this.state.applyEntry(index, entry);
       this.applying = null;
+      this.appliedBytes += entry.bytes;
       this.#applied.entries.push(entry);
       if (result !== null) this.#applied.results.push(result);
       index += 1;
@@ -117,6 +127,8 @@ export class AppliedState {
       checkpoint,
     }));
     let isLate = false;
+    this.isCheckpointing = true;
+    this.appliedBytes = 0;
     this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
@@ -125,6 +137,7 @@ export class AppliedState {
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
       else reader?.close();
       this.state.keys.deleted.settle();
+      this.isCheckpointing = false;
       this.#host.onCheckpoint(checkpoint.index, reader?.count ?? 0);
       if (isLate) this.#host.endTurn();
     });
@@ -144,6 +157,7 @@ export class AppliedState {
       );
       reader.read(null, VERIFIED_BYTES);
       unlessDamaged(() => this.state.restore(reader));
+      this.appliedBytes = 0;
       this.#restoredIndex = reader.checkpoint.index;
     });
   }

@@ -5,6 +5,10 @@ import { unlessDamaged } from './state-items.ts';
 /** More time than an ordinary entry takes, even on a busy machine. */
 const ENTRY_MS = 1;
 
+/** What a task yields instead of a cost while it waits for the disk. It continues after `BLOCKED_MS`. */
+export const BLOCKED = Number.POSITIVE_INFINITY;
+const BLOCKED_MS = 20;
+
 type ApplyQueueHost = {
   readonly timers: Timers;
   nowMs(): number;
@@ -66,7 +70,7 @@ export class ApplyQueue {
     while (this.#state === 'running') {
       const [task] = this.#tasks;
       if (task === undefined) this.#state = 'idle';
-      else if (this.#budget <= 0) this.#pause();
+      else if (this.#budget <= 0) this.#pause(0);
       else unlessDamaged(() => this.#advance(task, isLate));
     }
   }
@@ -75,13 +79,14 @@ export class ApplyQueue {
     const { done, cost } = advance(task, this.#budget, isLate);
     if (done) this.#tasks.shift();
     this.#budget = done ? this.#budget - cost : 0;
-    this.#host.onProgress(cost);
+    this.#host.onProgress(cost === BLOCKED ? 0 : cost);
+    if (cost === BLOCKED && this.#state === 'running') this.#pause(BLOCKED_MS);
   }
 
-  #pause(): void {
+  #pause(ms: number): void {
     this.#state = 'paused';
     this.#budget = this.#sliceCost;
-    this.#host.timers.set('apply', 0, () => {
+    this.#host.timers.set('apply', ms, () => {
       const endMs = this.#host.nowMs() + SLICE_MS + ENTRY_MS * (this.#budget - this.#sliceCost);
       this.#runSlice(() => this.#host.nowMs() >= endMs);
       this.#host.endTurn();

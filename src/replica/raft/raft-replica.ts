@@ -22,10 +22,11 @@ import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { adminEventOf } from '../../../machines/requests/forwarding.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
+import type { Sliced } from '../../util/sliced.ts';
 import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
 import type { ReplicaOptions, Streams } from '../replica.ts';
 import { AppliedState, type SentSnapshot } from './applied-state.ts';
-import { ApplyQueue } from './apply-queue.ts';
+import { ApplyQueue, BLOCKED } from './apply-queue.ts';
 import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
@@ -42,6 +43,8 @@ const MAX_READERS = 10_000;
 const CHECKPOINT_RETRY_MS = 50;
 /** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
 const COST_PER_ENTRY = 3;
+/** The most log between two checkpoints, as a share of the heap. Its changes take many times as much memory. */
+const UNSAVED_SHARE = 1 / 64;
 
 /**
  * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
@@ -69,6 +72,7 @@ export class RaftReplica {
   readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasRoomForCheckpoint: () => boolean;
   readonly #lacksMemory: ReplicaOptions['lacksMemory'];
+  readonly #heapBytes: number;
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
@@ -111,7 +115,9 @@ export class RaftReplica {
       membershipOf(this.#input.voters),
       options.handler,
       options.historyBytes,
+      options.heapBytes,
     );
+    this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
     this.#lacksMemory = options.lacksMemory;
     this.#state = new AppliedState(this.state, ports.disk, {
@@ -402,7 +408,9 @@ export class RaftReplica {
     }
   }
 
-  #takeCheckpoint(checkpoint: Checkpoint): void {
+  *#takeCheckpoint(checkpoint: Checkpoint): Sliced {
+    // `#admit` may have begun one.
+    while (this.#state.isCheckpointing) yield BLOCKED;
     this.#extraCost = 0;
     if (this.#hasRoomForCheckpoint()) return this.#state.checkpoint(checkpoint);
     // Without the delay, a leader would start the next checkpoint in the same turn.
@@ -412,7 +420,25 @@ export class RaftReplica {
     });
   }
 
+  /**
+   * Holds an entry back until a checkpoint has freed the memory of earlier ones. Raft's own checkpoints are at the
+   * commit index, which may be many large deletions ahead on a node that was down.
+   */
+  readonly #admit = ({ op }: Entry): boolean => {
+    const { keys, appliedIndex: index, appliedTerm: term, membership } = this.state;
+    const fitsWrites = this.#state.appliedBytes <= UNSAVED_SHARE * this.#heapBytes;
+    if (op === null || (fitsWrites && keys.deleted.fitsHeap(op as Stamps, this.#heapBytes))) return true;
+    if (this.#state.isCheckpointing) return false;
+    const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
+    if (hasLaterSnapshot || !this.#hasRoomForCheckpoint()) return true;
+    this.#state.checkpoint({ index, term, membership });
+    return false;
+  };
+
   #reportCheckpoint(index: number, items: number): void {
+    // A checkpoint of `#admit` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
+    if (index !== this.raft.snapshot.context.snapshots.checkpointing?.index)
+      return this.#core.tell({ type: 'checkpoint.requested' });
     const event = {
       type: 'checkpoint.durable',
       index,
@@ -432,9 +458,12 @@ export class RaftReplica {
       case 'timer.clear':
         return this.#ports.timers.clear(effect.timer);
       case 'apply':
-        return this.#queue.add(this.#state.apply(effect.firstIndex, effect.entries), effect.entries.length);
+        return this.#queue.add(
+          this.#state.apply(effect.firstIndex, effect.entries, this.#admit),
+          effect.entries.length,
+        );
       case 'checkpoint':
-        return this.#queue.addShort(() => this.#takeCheckpoint(effect.checkpoint));
+        return this.#queue.add(this.#takeCheckpoint(effect.checkpoint));
       case 'snapshot.send':
         return this.#sendChunk(effect);
       case 'snapshot.end':

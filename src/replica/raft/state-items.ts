@@ -13,7 +13,7 @@ import type { Sliced } from '../../util/sliced.ts';
 import { merged, type SortedMap, sortedMap } from '../../util/sorted-map.ts';
 
 /** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
-const CACHE_CHARACTERS = 64 * 1024 * 1024;
+export const CACHE_CHARACTERS = 64 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
 const ENTRY_CHARACTERS = 350;
 /**

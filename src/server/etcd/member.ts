@@ -8,6 +8,7 @@ import {
 } from '../../../machines/keys/transactions.ts';
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
+import { HEAP_BYTES } from '../../host/heap.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -16,8 +17,10 @@ import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-req
 import { etcdError, toRpcError } from './errors.ts';
 import { encodeResult } from './responses.ts';
 
+/** Several reads build their results at the same time, so each gets only a part of a small heap. */
+export const MAX_RESPONSE_BYTES = Math.min(128 * 1024 * 1024, Math.floor(HEAP_BYTES / 16));
 /** Clients of etcd list whole ranges without pages, or ask for pages of 10,000 keys of any size. */
-const READ_RESULT = { isJson: false, maxLength: 128 * 1024 * 1024, pageLength: 16 * 1024 * 1024 };
+const READ_RESULT = { isJson: false, maxLength: MAX_RESPONSE_BYTES, pageLength: MAX_RESPONSE_BYTES / 8 };
 
 /** The most renewals in one log entry, and the size of each. */
 const RENEWALS = { count: 500, bytes: 24 } as const;

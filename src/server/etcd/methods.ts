@@ -6,11 +6,12 @@ import { type Step, type StepResult, transactionOf } from '../../../machines/key
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
+import { limitBytes, type NamePage } from '../../replica/raft/keys/leases.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from './locks.ts';
-import { idOf, type Member } from './member.ts';
+import { idOf, MAX_RESPONSE_BYTES, type Member } from './member.ts';
 import { checkHealth, watchHealth } from './probes.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
 import { encodeLease, encodeLeases, encodeRenewal, encodeResult } from './responses.ts';
@@ -194,11 +195,23 @@ async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTim
   if (found === null) return { header: member.header(), ID, TTL: -1n };
   await member.awaitReadable(true);
   const { remainingMs, ttlMs } = found.outcome;
-  const keys = withKeys ? await readInSlices(member.node, member.node.keys.leases.listKeys(String(ID))) : [];
+  const keys = withKeys
+    ? await listAll(member, member.node.keys.leases.listKeys(String(ID), limitBytes(MAX_RESPONSE_BYTES)))
+    : [];
   return encodeLease(
     member.header(),
     { ID, TTL: toSeconds(remainingMs), grantedTTL: toSeconds(ttlMs) },
     keys,
+  );
+}
+
+/** @throws RpcError if the list is incomplete, because etcd's calls for leases have no pages */
+async function listAll(member: Member, work: Sliced<NamePage>): Promise<readonly string[]> {
+  const { names, hasMore } = await readInSlices(member.node, work);
+  if (!hasMore) return names;
+  throw new RpcError(
+    status.RESOURCE_EXHAUSTED,
+    `the list has more than ${MAX_RESPONSE_BYTES} bytes; read the keys in pages instead, which name their leases`,
   );
 }
 
@@ -218,7 +231,7 @@ function toSeconds(ms: number): bigint {
 
 async function listLeases(member: Member) {
   await member.awaitReadable(false);
-  const ids = await readInSlices(member.node, member.node.keys.leases.list());
+  const ids = await listAll(member, member.node.keys.leases.list(limitBytes(MAX_RESPONSE_BYTES)));
   return encodeLeases(member.header(), ids);
 }
 

@@ -79,6 +79,7 @@ type Parameter = keyof typeof PARAMETERS;
 export const QUERIES = {
   key: ['since'],
   keys: ['prefix', 'limit', 'after', 'at', 'since'],
+  lease: ['after'],
   conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
@@ -395,8 +396,9 @@ export const OPERATIONS: Operations = {
   'GET /leases/:id': [
     {
       id: 'getLease',
-      summary: 'The remaining time and the keys of a lease',
-      answer: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES }),
+      summary: 'The remaining time of a lease, and a page of its keys',
+      query: QUERIES.lease,
+      answer: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES, next: orNull(TEXT) }),
     },
   ],
   'POST /leases/:id/renew': [{ id: 'renewLease', summary: 'Renews a lease', answer: fields(LEASE) }],

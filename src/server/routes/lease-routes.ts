@@ -1,36 +1,53 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import type { Bytes } from '../../../machines/keys/values.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
 import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../protocol/values.ts';
+import { limitBytes } from '../../replica/raft/keys/leases.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Ask } from '../http/authorization.ts';
 import { hashClient } from '../http/cursors.ts';
-import { parseLeaseId, parseQuery } from '../http/headers.ts';
+import { parseKeyParameter, parseLeaseId, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
+import { QUERIES } from '../http/route-schemas.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
+
+/** The size of a page of a lease's keys, which is about 10,000 short ones. */
+const PAGE_BYTES = 1024 * 1024;
 
 /** Adds the `/leases` routes of the Raft store. */
 export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   /** Returns the id in the path, if the `authorize` hook lets the client use that lease. */
-  const admit = async (request: FastifyRequest) => {
-    parseQuery(request, []);
+  const admit = async (request: FastifyRequest, parameters: readonly string[] = []) => {
+    parseQuery(request, parameters);
     refuseConditions(request);
     const id = parseLeaseId((request.params as { readonly id: string }).id);
     await admitLease(node, routes.bindHook(request), id);
     return id;
   };
-  /** Lists the keys of a lease, if the hook allows this action for each. */
-  const listKeys = async (request: FastifyRequest, id: string, action: 'kv.read' | 'kv.write') => {
+  /** Lists one page of the keys of a lease, if the hook allows this action for each. */
+  const listKeys = async (
+    request: FastifyRequest,
+    id: string,
+    action: 'kv.read' | 'kv.write',
+    after: Bytes,
+  ) => {
     await awaitReadable(node, null);
-    const keys = (await readInSlices(node, node.keys.leases.listKeys(id))).map(bytesToText);
+    const work = node.keys.leases.listKeys(id, limitBytes(PAGE_BYTES), after === '' ? '' : `${after}\0`);
+    const { names, hasMore } = await readInSlices(node, work);
+    const keys = names.map(bytesToText);
     const ask = routes.bindHook(request);
     if (ask !== null) for (const key of keys) await ask({ action, key });
-    return keys;
+    return { keys, next: hasMore ? (names.at(-1) as Bytes) : null };
+  };
+  const admitRevocation = async (request: FastifyRequest, id: string) => {
+    for (let after: Bytes | null = ''; after !== null; )
+      after = (await listKeys(request, id, 'kv.write', after)).next;
   };
   const change = async (op: LeaseOperation, target: string, request: FastifyRequest, reply: FastifyReply) => {
     const { outcome, index } = await commit(node, op, request, target, routes.bindHook(request) !== null);
@@ -56,16 +73,17 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
 
   addClientResource(routes, '/leases/:id', {
     async GET(request, reply) {
-      const id = await admit(request);
-      const keys = await listKeys(request, id, 'kv.read');
+      const id = await admit(request, QUERIES.lease);
+      const { keys, next } = await listKeys(request, id, 'kv.read', parseKeyParameter(request, 'after'));
       const { outcome, index } = await node.request({ type: 'read_lease', id }, ENVELOPE_BYTES);
       if (outcome.type !== 'read_lease_ok') throw failure(outcome);
       reply.header('actorum-index', index);
-      return { id, ttlMs: outcome.ttlMs, remainingMs: outcome.remainingMs, keys, index };
+      const { ttlMs, remainingMs } = outcome;
+      return { id, ttlMs, remainingMs, keys, next: next === null ? null : bytesToText(next), index };
     },
     async DELETE(request, reply) {
       const id = await admit(request);
-      if (routes.bindHook(request) !== null) await listKeys(request, id, 'kv.write');
+      if (routes.bindHook(request) !== null) await admitRevocation(request, id);
       return change({ type: 'lease', action: 'revoke', id }, `/leases/${id}`, request, reply);
     },
   });

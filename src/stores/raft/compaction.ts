@@ -1,8 +1,8 @@
-import { getHeapStatistics } from 'node:v8';
 import { ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
+import { HEAP_BYTES } from '../../host/heap.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
@@ -95,5 +95,5 @@ export class Compactor {
  * then. An entry that exhausts the heap would end every node, and again at each restart.
  */
 export function limitDeletions(disk: DiskUse): number {
-  return Math.min(roomForDeletions(disk), getHeapStatistics().heap_size_limit);
+  return Math.min(roomForDeletions(disk), HEAP_BYTES);
 }

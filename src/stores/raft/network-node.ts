@@ -10,7 +10,7 @@ import { notSupported } from '../../actors/model/errors.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
-import { isHeapNearlyFull } from '../../host/heap.ts';
+import { HEAP_BYTES, isHeapNearlyFull } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
@@ -127,6 +127,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
         hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
+        heapBytes: HEAP_BYTES,
         lacksMemory: isHeapNearlyFull,
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,

@@ -15,7 +15,12 @@ import { encoded } from './places.ts';
 const SHOWN_CHARACTERS = 2000;
 const SHOWN_KEYS = 20;
 
-type Lease = { readonly ttlMs: number; readonly remainingMs: number; readonly keys: readonly string[] };
+type Lease = {
+  readonly ttlMs: number;
+  readonly remainingMs: number;
+  readonly keys: readonly string[];
+  readonly next: string | null;
+};
 type KeyProps = { readonly name: string; readonly register: Register };
 
 /** One key: the chart of its register, its versions, its lease, and the ways to change it. */
@@ -98,7 +103,9 @@ function LeaseDetails({ name, id }: { readonly name: string; readonly id: string
             {spanText(lease.ttlMs)}. A write here keeps the key attached.
           </p>
           <p class="quiet">
-            {others.length === 0 ? 'It has no other keys.' : `It has ${counted(others.length, 'other key')}:`}
+            {others.length === 0
+              ? 'It has no other keys.'
+              : `It has ${lease.next === null ? '' : 'over '}${counted(others.length, 'other key')}:`}
           </p>
           <ul hidden={others.length === 0}>
             {others.slice(0, SHOWN_KEYS).map((key) => (

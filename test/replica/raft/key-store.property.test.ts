@@ -108,8 +108,8 @@ it('the history has each recent state and change, within its limit, and the same
     expect([...items.scan('content/')]).toHaveLength(
       last.filter(({ value }) => typeof value === 'string').length,
     );
-    const attached = runToEnd(keys.leases.list()).flatMap((lease) =>
-      runToEnd(keys.leases.listKeys(lease)).map((key) => `${key} ${lease}`),
+    const attached = runToEnd(keys.leases.list(() => true)).names.flatMap((lease) =>
+      runToEnd(keys.leases.listKeys(lease, () => true)).names.map((key) => `${key} ${lease}`),
     );
     expect(attached.sort()).toEqual(
       last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),

@@ -109,6 +109,24 @@ it('the deletion of a prefix asks about each key, also beyond the first page', a
   expect(keys.filter((key) => !asked.has(`kv.write ${key}`))).toEqual([]);
 });
 
+it('a lease lists its keys in pages, and its revocation asks about the last one, too', async () => {
+  const lease = await putLeased('paged/');
+  const keys = Array.from({ length: 150 }, (_, i) => `paged/${100 + i}`.padEnd(8000, 'k')).concat('paged/z');
+  for (const first of [0, 100])
+    await askLeader('POST', '/txn', {
+      success: keys.slice(first, first + 100).map((key) => ({ type: 'put', key, value: 1, lease })),
+    });
+  const page = await askLeader('GET', `/leases/${lease}`);
+  const rest = await askLeader('GET', `/leases/${lease}?after=${page.next}`);
+  expect([...page.keys, ...rest.keys, rest.next]).toEqual(['paged/', ...keys, null]);
+  const revoke = (headers: object) =>
+    cluster.nodes.ask('n1', 'DELETE', `/leases/${lease}`, undefined, headers);
+  expect([await revoke({ deny: 'kv.write paged/z' }), await revoke({})]).toMatchObject([
+    { status: 403 },
+    { status: 200 },
+  ]);
+});
+
 it.each([{ 'idempotency-key': 'chosen' }, { 'idempotency-key': 'client-1', 'idempotency-floor': '1' }])(
   'a client that repeats the headers %j for other keys does not get the stored result',
   async (headers) => {

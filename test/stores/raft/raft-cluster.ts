@@ -3,6 +3,7 @@ import type { ClientOperation, IdempotencyKey } from '../../../machines/operatio
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
+import type { ReplicaOptions } from '../../../src/replica/replica.ts';
 import { ClusterNode } from '../../../src/stores/raft/node.ts';
 import { simulatedCore } from '../../../src/testing/simulator/actor-run.ts';
 import { SimulatedHost } from '../../../src/testing/simulator/host.ts';
@@ -29,7 +30,7 @@ export class RaftCluster {
   constructor(
     machineAt: (node: string) => AnyStateMachine,
     settings: Partial<RaftSettings> = {},
-    sliceCost?: number,
+    limits: Pick<ReplicaOptions, 'sliceCost' | 'heapBytes'> = {},
   ) {
     this.hosts = NAMES.map(
       (name, seed) =>
@@ -43,9 +44,9 @@ export class RaftCluster {
           createCore: (id, ids, disk, ports, options, streams) => {
             const create = simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }]));
             const set: typeof ports.timers.set = (timer, ms, fire) =>
-              ports.timers.set(timer, timer === 'apply' ? this.applyPauseMs : ms, fire);
+              ports.timers.set(timer, timer === 'apply' ? ms + this.applyPauseMs : ms, fire);
             const paced = { ...ports, timers: { ...ports.timers, set } };
-            return create(id, ids, disk, paced, { ...options, ...(sliceCost && { sliceCost }) }, streams);
+            return create(id, ids, disk, paced, { ...options, ...limits }, streams);
           },
           watcher: {
             onStart: ({ node }) => void node?.notices.subscribe(({ text }) => this.notices.push(text)),

@@ -66,6 +66,8 @@ export class KeyRun extends LogRun {
     const create = simulatedCore(() => TYPES);
     // A small history is trimmed all the time.
     const historyBytes = seed % 3 === 0 ? 4000 : 40_000;
+    // With a tiny heap, entries wait for checkpoints that Raft has not planned.
+    const heapBytes = seed % 5 < 2 ? 50_000 : undefined;
     super({ ...drawOptions(seed, 'lin-kv'), seconds, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
       createCore: (id, ids, disk, ports, options, streams) =>
@@ -74,7 +76,7 @@ export class KeyRun extends LogRun {
           ids,
           disk,
           { ...ports, timers: this.#watchPauses(id, ports.timers) },
-          { ...options, historyBytes, sliceCost: 1 + (seed % 4) },
+          { ...options, historyBytes, heapBytes, sliceCost: 1 + (seed % 4) },
           streams,
         ),
     });
@@ -141,7 +143,7 @@ export class KeyRun extends LogRun {
       const host = this.cluster.hosts.find((one) => one.name === id) as SimulatedHost;
       if (this.#isActive && this.#random.chance(PAUSES.faultShare))
         this.schedule.after(0, () => this.#interrupt(host));
-      timers.set(name, this.#isActive ? this.#random.between(1, PAUSES.maxMs) : 0, () => {
+      timers.set(name, this.#isActive ? this.#random.between(1, PAUSES.maxMs) : delayMs, () => {
         unlessDamaged(() => this.onCheckpoint(host));
         fire();
       });

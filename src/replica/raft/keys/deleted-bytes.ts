@@ -1,7 +1,5 @@
-import { ERROR, type Stamps } from '../../../../machines/operations.ts';
-import { counted } from '../../../util/format.ts';
+import type { Stamps } from '../../../../machines/operations.ts';
 import type { StateItems } from '../state-items.ts';
-import type { Plan, Refusal } from './transaction.ts';
 
 const TOTAL = 'deleted-bytes';
 type TotalItem = readonly [0, bytes: number];
@@ -10,8 +8,12 @@ type TotalItem = readonly [0, bytes: number];
 const PAGE_BYTES = 4096;
 /** A key is in its removal record and in that of its lease's index, first in the journal and then in the database. */
 const KEY_COPIES = 4;
+/** For a long key, memory is scarcer: several lists hold a copy, with up to two bytes for each character. */
+const HEAP_COPIES = 24;
 /** What a record takes besides the name of its actor. */
 const RECORD_BYTES = 48;
+/** Deletions below this share of the heap are not worth a checkpoint that later entries wait for. */
+const NEGLIGIBLE_SHARE = 1 / 8;
 
 /**
  * Counts the disk space that deletions need. A checkpoint writes a removal record for each deleted key before it frees
@@ -73,16 +75,13 @@ export class DeletedBytes {
     };
   }
 
-  /** Refuses writes whose deletions exceed the leader's limit. */
-  check(writes: Plan['writes'], stamps: Stamps): Refusal | null {
-    const fits = this.createBudget(stamps);
-    let fitting = 0;
-    for (const [key, state] of writes) {
-      if (state !== null) continue;
-      if (!fits(key)) return refuseDeletion(fitting);
-      fitting += 1;
-    }
-    return null;
+  /**
+   * Whether this node can apply an entry before its next checkpoint. That always holds if the leader has taken this
+   * node's own limit into account.
+   */
+  fitsHeap(stamps: Stamps, heapBytes: number): boolean {
+    if (this.unsaved <= NEGLIGIBLE_SHARE * heapBytes) return true;
+    return (stamps.deletionLimit ?? this.#total) <= this.#saved + heapBytes;
   }
 
   /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
@@ -109,12 +108,5 @@ export function estimateRemovals(name: string, count: number): number {
 }
 
 function estimateRemoval(key: string): number {
-  return PAGE_BYTES + KEY_COPIES * key.length;
-}
-
-function refuseDeletion(fitting: number): Refusal {
-  const text =
-    `nothing was deleted: the disk or the memory of a member has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
-    'Delete in parts, such as longer prefixes; each part makes room for the next within seconds';
-  return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
+  return Math.max(PAGE_BYTES + KEY_COPIES * key.length, HEAP_COPIES * key.length);
 }

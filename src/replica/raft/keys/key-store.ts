@@ -43,6 +43,7 @@ import {
   planTransaction,
   type Refusal,
   refuse,
+  refuseDeletion,
 } from './transaction.ts';
 import { KeyWatches } from './watches.ts';
 
@@ -195,10 +196,8 @@ export class KeyStore {
         yield op.ids.length;
         return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op) };
       case 'delete':
-        return (
-          this.deleted.check([[nameOfKey(op.key), null]], op) ??
-          this.#registers.perform(op, this.#writeRevision)
-        );
+        if (!this.deleted.createBudget(op)(nameOfKey(op.key))) return refuseDeletion(0);
+        return this.#registers.perform(op, this.#writeRevision);
       default:
         if (op.type === 'write' && op.lease != null && !this.leases.has(op.lease)) return LEASE_NOT_FOUND;
         return this.#registers.perform(op, this.#writeRevision);
@@ -210,10 +209,9 @@ export class KeyStore {
     const decision = this.leases.apply(op);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
-      const keys = yield* this.leases.listKeys(id, this.deleted.createBudget(op));
-      const deletions = keys.map((key) => [key, null] as const);
-      const refusal = yield* this.#writeAtomically(deletions, op);
-      if (refusal !== null) return refusal;
+      const { names, hasMore } = yield* this.leases.listKeys(id, this.deleted.createBudget(op));
+      if (hasMore) return refuseDeletion(names.length);
+      yield* this.#writeAtomically(names.map((key) => [key, null]));
       this.leases.remove(id);
       this.deleted.add(id);
     }
@@ -230,14 +228,12 @@ export class KeyStore {
     };
     const plan = yield* planTransaction(transaction, setting);
     if (plan.type === 'error') return plan;
-    const refusal = yield* this.#writeAtomically(plan.writes, transaction);
-    return refusal ?? { type: 'txn_ok', result: JSON.stringify(plan.result) };
+    yield* this.#writeAtomically(plan.writes);
+    return { type: 'txn_ok', result: JSON.stringify(plan.result) };
   }
 
   /** The writes are visible once this returns, so the entry must not pause again. */
-  *#writeAtomically(writes: Plan['writes'], stamps: Stamps): Sliced<Refusal | null> {
-    const refusal = this.deleted.check(writes, stamps);
-    if (refusal !== null) return refusal;
+  *#writeAtomically(writes: Plan['writes']): Sliced {
     const work = this.#writeAll(writes);
     if (writes.length <= 1) runToEnd(work);
     else
@@ -246,7 +242,6 @@ export class KeyStore {
         writes,
         this.#spans.isolate(this.#items.isolate(work)),
       );
-    return null;
   }
 
   *#writeAll(writes: Plan['writes']): Sliced {

@@ -21,6 +21,12 @@ export type LeaseItem =
   | readonly [dueMs: number, ttlMs: number, owner: string];
 type CountItem = readonly [0, count: number];
 
+/** Takes each name of a list, and reports whether all so far fit. */
+type Budget = (name: string) => boolean;
+export type NamePage = { readonly names: readonly string[]; readonly hasMore: boolean };
+
+/** About the memory of a name in a list, besides its characters. */
+const NAME_BYTES = 80;
 const TIME_DIGITS = 16;
 /** Each renewal leaves a removed item in the index until the next checkpoint. One search passes only so many. */
 const MAX_SCANNED = 5000;
@@ -28,6 +34,15 @@ const MAX_SCANNED = 5000;
 const stepper = createStepper(leaseMachine);
 const absent = stepper.start(undefined).snapshot;
 const granted = stepper.machine.resolveState({ value: 'granted', context: absent.context });
+
+/** Returns the budget of a list that takes about so much memory. */
+export function limitBytes(maxBytes: number): Budget {
+  let bytes = 0;
+  return (name) => {
+    bytes += NAME_BYTES + name.length;
+    return bytes <= maxBytes;
+  };
+}
 
 /** Records that a key has moved from one lease to another. Null stands for no lease. */
 export function moveKey(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
@@ -71,17 +86,14 @@ export class Leases {
     return this.#items.get<LeaseItem>(LEASES + id)?.[2];
   }
 
-  /** Lists the ids of all leases, as they are when the work begins. */
-  list(): Sliced<string[]> {
-    return this.#listNames(LEASES);
+  /** Lists the ids of leases, as they are when the work begins. */
+  list(fits: Budget): Sliced<NamePage> {
+    return this.#listNames(LEASES, '', fits);
   }
 
-  /**
-   * Lists the keys of a lease in order, as they are when the work begins.
-   * @param fits the first key for which it returns false is the last of the list
-   */
-  listKeys(id: string, fits?: (key: Bytes) => boolean): Sliced<Bytes[]> {
-    return this.#listNames(`${LEASED}${id}/`, fits);
+  /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
+  listKeys(id: string, fits: Budget, from: Bytes = ''): Sliced<NamePage> {
+    return this.#listNames(`${LEASED}${id}/`, from, fits);
   }
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
@@ -128,7 +140,7 @@ export class Leases {
 
   /** Gives each lease a whole TTL, because a recovery may have lost its latest renewal. */
   *renewAll(): Sliced {
-    for (const id of yield* this.list()) {
+    for (const id of (yield* this.list(() => true)).names) {
       this.#send(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
       yield 1;
     }
@@ -161,18 +173,18 @@ export class Leases {
     return effect;
   }
 
-  *#listNames(prefix: string, fits?: (name: string) => boolean): Sliced<string[]> {
+  *#listNames(prefix: string, from: string, fits: Budget): Sliced<NamePage> {
     const items = this.#items.freeze();
     try {
       const names: string[] = [];
-      for (const [name, item] of walk(items, prefix)) {
+      for (const [name, item] of walk(items, prefix, prefix + from)) {
         yield costOf(name.length);
         if (item === undefined) continue;
         const rest = name.slice(prefix.length);
+        if (!fits(rest)) return { names, hasMore: true };
         names.push(rest);
-        if (fits?.(rest) === false) break;
       }
-      return names;
+      return { names, hasMore: false };
     } finally {
       items.close();
     }

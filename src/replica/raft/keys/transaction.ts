@@ -27,6 +27,7 @@ import {
 } from '../../../../machines/keys/values.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
 import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
+import { counted } from '../../../util/format.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
 import { estimateSize } from '../state-items.ts';
@@ -49,7 +50,7 @@ const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
 const SCANNED_KEY_BYTES = 500;
 /** `estimateResult` reads at most so many keys. */
 const ESTIMATED_KEYS = 500;
-/** A parsed object can take many times its size in memory. A deletion keeps so many, and reads the others twice. */
+/** A deletion keeps so many parsed objects, and reads the others twice. */
 const MAX_KEPT_OBJECTS = 10_000;
 /** The cost of searching the history for a past revision. */
 const PAST_COST = 100;
@@ -72,7 +73,7 @@ export type Setting = {
   /** The revision of its writes. */
   readonly revision: number;
   readonly format: ResultFormat;
-  /** Takes each deleted key. Once it returns false, the caller will refuse the plan, so the deletion ends. */
+  /** Takes each deleted key. If it returns false, the transaction is refused. */
   readonly fitsDeletion?: (key: Bytes) => boolean;
 };
 
@@ -87,6 +88,13 @@ export type Refusal = Extract<Outcome, { type: 'error' }>;
 
 export function refuse(reason: RefusalReason, text: string): Refusal {
   return { type: 'error', code: ERROR.abort, text, reason };
+}
+
+export function refuseDeletion(fitting: number): Refusal {
+  const text =
+    `nothing was deleted: the disk or the memory of a member has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
+    'Delete in parts, such as longer prefixes; each part makes room for the next within seconds';
+  return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
 }
 
 /** Refuses a revision that is not between `oldest` and `latest`. */
@@ -209,7 +217,14 @@ function checkSteps({ keys, leases }: Setting, steps: readonly Leaf[]): Refusal 
 
 /** The keys that a read returns, and how many its range has; null if the read has not passed them all. */
 type Selection = { readonly items: KeyValue[]; readonly hasMore: boolean; readonly count: number | null };
-type Ranked = { readonly key: Bytes; readonly item: KeyItem; readonly rank: Bytes | number };
+type Ranked = {
+  readonly key: Bytes;
+  /** The item, or its JSON text. */
+  readonly stored: KeyItem | string;
+  readonly rank: Bytes | number;
+  /** What the key counts towards the length of the result while it is sorted. */
+  readonly length: number;
+};
 
 /** The keys with the writes of a transaction so far. */
 class Draft {
@@ -222,6 +237,7 @@ class Draft {
   /** The chosen steps that have not ended. Nothing reads the writes of the last one, so `#written` omits them. */
   #stepsLeft = 0;
   #length = 0;
+  #deletions = 0;
   readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
   #scanSeesWrites = false;
 
@@ -318,9 +334,6 @@ class Draft {
       [],
       (a, b) => (isDescending ? -1 : 1) * order(b.rank, a.rank) || order(b.key, a.key),
     );
-    // The heap takes memory, too.
-    const weigh = ({ key, item }: Ranked) =>
-      RESULT_LENGTH + key.length + (field === 'value' ? sizeOf(item) : 0);
     let count = 0;
     let hasMore = false;
     for (const [key, item] of this.#walk(step.range, step.revision)) {
@@ -330,19 +343,25 @@ class Draft {
       count += 1;
       if (!passesFilters(key, item, step)) continue;
       const state = this.#decode(key, item, field === 'value');
-      const ranked = { key, item, rank: field === 'value' ? contentToBytes(state) : state[field] };
+      const ranked = {
+        key,
+        stored: isObject(item[1]) ? JSON.stringify(item) : item,
+        rank: field === 'value' ? contentToBytes(state) : state[field],
+        length: RESULT_LENGTH + key.length + (field === 'value' ? sizeOf(item) : 0),
+      };
       lastFirst.push(ranked);
       hasMore = lastFirst.length > limit;
-      this.#lengthen(weigh(ranked) - (hasMore ? weigh(lastFirst.pop() as Ranked) : 0));
+      this.#lengthen(ranked.length - (hasMore ? (lastFirst.pop() as Ranked).length : 0));
     }
     const sorted: Ranked[] = [];
     for (let last = lastFirst.pop(); last !== undefined; last = lastFirst.pop()) {
       yield costOf(last.key.length);
-      this.#lengthen(-weigh(last));
+      this.#lengthen(-last.length);
       sorted.push(last);
     }
     const items: KeyValue[] = [];
-    for (const { key, item } of sorted.reverse()) {
+    for (const { key, stored } of sorted.reverse()) {
+      const item = typeof stored === 'string' ? (JSON.parse(stored) as KeyItem) : stored;
       yield costOf(sizeOf(item));
       items.push(this.#addToResult(key, item, step.returns === 'values'));
       if (this.excess !== null || this.#length >= this.#pageLengthOf(step)) break;
@@ -388,9 +407,9 @@ class Draft {
       if (item === undefined) continue;
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
-      const isObject = typeof item[1] === 'object' && item[1] !== null;
-      this.#write(key, null, isObject && this.writes.length >= MAX_KEPT_OBJECTS ? undefined : item);
-      if (this.#setting.fitsDeletion?.(key) === false) break;
+      this.#write(key, null, isObject(item[1]) && this.writes.length >= MAX_KEPT_OBJECTS ? undefined : item);
+      if (this.#setting.fitsDeletion?.(key) === false) this.excess ??= refuseDeletion(this.#deletions);
+      this.#deletions += 1;
     }
     return { type: 'delete', revision: this.#revision, count, previous };
   }
@@ -409,7 +428,9 @@ class Draft {
     const state = this.#decode(key, item, needsValue);
     if (!this.#setting.format.isJson) {
       this.#lengthen(RESULT_LENGTH + key.length + (needsValue ? sizeOf(item) : 0));
-      return state;
+      return isObject(state.value)
+        ? { ...state, value: JSON.stringify(state.value), encoding: 'json' }
+        : state;
     }
     const printable = toPrintable(state);
     this.#lengthen(JSON.stringify(printable).length);
@@ -457,6 +478,11 @@ class Draft {
       yield entry;
     }
   }
+}
+
+/** A parsed object can take many times its size in memory, so long lists hold its text instead. */
+function isObject(value: KeyValue['value']): boolean {
+  return typeof value === 'object' && value !== null;
 }
 
 function passesFilters(key: Bytes, [written, , created, , lease]: KeyItem, step: ReadStep): boolean {
