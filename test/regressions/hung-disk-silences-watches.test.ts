@@ -7,6 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { DurableDisk } from '../../src/storage/durable-disk.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { EtcdClient } from '../server/etcd/etcd-client.ts';
+import { hang, loneNode } from '../server/lone-node.ts';
 import { readText, sendPlainly } from '../server/plain-request.ts';
 import { freePorts } from '../support/ports.ts';
 import { ignoreStalls } from '../support/stalls.ts';
@@ -14,16 +15,6 @@ import { ignoreStalls } from '../support/stalls.ts';
 ignoreStalls();
 
 const PATIENCE = { timeout: 60_000, interval: 250 };
-
-/** Holds back the syncs of a disk. Returns a function that ends the fault. */
-function hang(disk: DurableDisk<unknown>): () => void {
-  const sync = vi.spyOn(disk, 'sync').mockImplementation(() => {});
-  return () => {
-    const waiting = [...sync.mock.calls];
-    sync.mockRestore();
-    for (const [done] of waiting) disk.sync(done);
-  };
-}
 
 it('a node that applies nothing ends its streams on both ports, until its disk answers again', async () => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
@@ -64,4 +55,17 @@ it('a node that applies nothing ends its streams on both ports, until its disk a
 
   heal();
   await expect.poll(watch, PATIENCE).toMatchObject([{ created: true }]);
+});
+
+it('a node counts as stalled while an entry waits for a checkpoint that hangs', async () => {
+  const { node, disk } = await loneNode(['n1']);
+  await node.ready();
+  const checkpoint = vi.spyOn(disk, 'checkpoint').mockImplementationOnce(() => {});
+  const fitsHeap = vi.spyOn(node.keys.deleted, 'fitsHeap').mockReturnValue(false);
+  onTestFinished(() => {
+    fitsHeap.mockRestore();
+    for (const call of checkpoint.mock.calls.slice(0, 1)) disk.checkpoint(...call);
+  });
+  void node.request({ type: 'delete', key: 'a' }, 100);
+  await expect.poll(() => node.status().isStalled, PATIENCE).toBe(true);
 });

@@ -1,20 +1,25 @@
-import { onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
+import type { PeerTransport } from '../../src/transport/peer-transport.ts';
 import { codeOf } from './in-process.ts';
 
-/** The node n1 of `actorum serve` without a network, with its disk in memory, until the end of the test. */
-export async function loneNode(voters: readonly string[]): Promise<{ node: NetworkNode; disk: Disk }> {
+/** A node of `actorum serve` without sockets, with its disk in memory, until the end of the test. */
+export async function loneNode(
+  voters: readonly string[],
+  id = 'n1',
+  transport: Partial<PeerTransport> = {},
+): Promise<{ node: NetworkNode; disk: Disk }> {
   const storage = await new Promise<OpenedDisk>((resolve) => {
-    volatileStorage().open('n1', voters, (opened) => resolve(opened as OpenedDisk));
+    volatileStorage().open(id, voters, (opened) => resolve(opened as OpenedDisk));
   });
   const { types, executor, close } = codeOf();
   const node = new NetworkNode({
     types,
     executor,
-    id: 'n1',
+    id,
     voters,
     joins: false,
     storage,
@@ -26,10 +31,21 @@ export async function loneNode(voters: readonly string[]): Promise<{ node: Netwo
       peers: () => [],
       learn() {},
       async close() {},
+      ...transport,
     },
     clusterName: 'test',
     settings: {},
   });
   onTestFinished(() => node.close().then(close));
   return { node, disk: storage.disk };
+}
+
+/** Holds back the syncs of a disk. Returns a function that ends the fault. */
+export function hang(disk: Disk): () => void {
+  const sync = vi.spyOn(disk, 'sync').mockImplementation(() => {});
+  return () => {
+    const waiting = [...sync.mock.calls];
+    sync.mockRestore();
+    for (const [done] of waiting) disk.sync(done);
+  };
 }

@@ -26,7 +26,7 @@ export class ApplyQueue {
   readonly #host: ApplyQueueHost;
   readonly #sliceCost: number;
   readonly #tasks: Sliced[] = [];
-  #state: 'idle' | 'running' | 'paused' | 'stopped' = 'idle';
+  #state: 'idle' | 'running' | 'paused' | 'blocked' | 'stopped' = 'idle';
   /** What is left of the current slice, or during a pause the size of the next one. */
   #budget: number;
 
@@ -38,6 +38,10 @@ export class ApplyQueue {
 
   get isIdle(): boolean {
     return this.#state === 'idle';
+  }
+
+  get isBlocked(): boolean {
+    return this.#state === 'blocked';
   }
 
   /**
@@ -70,7 +74,7 @@ export class ApplyQueue {
     while (this.#state === 'running') {
       const [task] = this.#tasks;
       if (task === undefined) this.#state = 'idle';
-      else if (this.#budget <= 0) this.#pause(0);
+      else if (this.#budget <= 0) this.#pause('paused');
       else unlessDamaged(() => this.#advance(task, isLate));
     }
   }
@@ -80,13 +84,13 @@ export class ApplyQueue {
     if (done) this.#tasks.shift();
     this.#budget = done ? this.#budget - cost : 0;
     this.#host.onProgress(cost === BLOCKED ? 0 : cost);
-    if (cost === BLOCKED && this.#state === 'running') this.#pause(BLOCKED_MS);
+    if (cost === BLOCKED && this.#state === 'running') this.#pause('blocked');
   }
 
-  #pause(ms: number): void {
-    this.#state = 'paused';
+  #pause(state: 'paused' | 'blocked'): void {
+    this.#state = state;
     this.#budget = this.#sliceCost;
-    this.#host.timers.set('apply', ms, () => {
+    this.#host.timers.set('apply', state === 'blocked' ? BLOCKED_MS : 0, () => {
       const endMs = this.#host.nowMs() + SLICE_MS + ENTRY_MS * (this.#budget - this.#sliceCost);
       this.#runSlice(() => this.#host.nowMs() >= endMs);
       this.#host.endTurn();

@@ -190,9 +190,9 @@ export class RaftReplica {
     return peers.length === 0 && membership.voters.length > 0;
   }
 
-  /** True while work on the replicated state takes more than one turn. */
+  /** True while work on the replicated state takes more than one turn. Waiting for the disk does not count. */
   get isApplying(): boolean {
-    return !this.#queue.isIdle;
+    return !this.#queue.isIdle && !this.#queue.isBlocked;
   }
 
   /** True while a restart would repeat much work, such as a large deletion. A checkpoint is then on its way. */
