@@ -6,23 +6,28 @@ import type { Bytes, Content } from '../../machines/keys/values.ts';
  */
 
 const NOT_ASCII = /[\x80-\uffff]/;
+/** A run goes on through ASCII, because one call of the encoder costs as much as hundreds of characters. */
+const ESCAPE_OR_RUN = /([\udc80-\udcff])|[\x80-\udc7f\udd00-\u{10ffff}][^\udc80-\udcff]{0,1023}/gu;
 const ESCAPE_BASE = 0xdc00;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function textToBytes(text: string): Bytes {
   if (!NOT_ASCII.test(text)) return text;
-  return text.replace(/([\udc80-\udcff])|[\x80-\udc7f\udd00-\u{10ffff}]{1,1024}/gu, (part, escaped) =>
+  return text.replace(ESCAPE_OR_RUN, (part, escaped) =>
     escaped === undefined
-      ? String.fromCharCode(...encoder.encode(part))
+      ? Reflect.apply(String.fromCharCode, null, encoder.encode(part))
       : String.fromCharCode(part.charCodeAt(0) - ESCAPE_BASE),
   );
 }
 
 export function bytesToText(bytes: Bytes): string {
   if (!NOT_ASCII.test(bytes)) return bytes;
+  // `Uint8Array.from` would take ten times as long.
+  const array = new Uint8Array(bytes.length);
+  for (let i = 0; i < bytes.length; i += 1) array[i] = bytes.charCodeAt(i);
   try {
-    return decoder.decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
+    return decoder.decode(array);
   } catch {
     return bytes.replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(ESCAPE_BASE + byte.charCodeAt(0)));
   }

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { LoggedOperation } from '../../../machines/operations.ts';
@@ -202,4 +202,12 @@ it('all bytes and all strings are keys of their own', () => {
     expect(keyOf(nameOfKey(key))).toBe(key);
   });
   fc.assert(property);
+});
+
+it('text that alternates between ASCII and other characters is encoded in long runs', () => {
+  const encode = vi.spyOn(TextEncoder.prototype, 'encode');
+  onTestFinished(() => encode.mockRestore());
+  const text = 'ä 😀'.repeat(2000);
+  expect(textToBytes(text)).toBe(Buffer.from(text).toString('latin1'));
+  expect(encode.mock.calls.length).toBeLessThan(10);
 });
