@@ -44,7 +44,7 @@ it.each(Object.entries({ order, seats, lease, todo }))(
 it('long contexts are rebuilt from their deltas under faults', () => {
   const nemesis = 'kill:leader@0.3,partition@0.3,duplicate:0.05';
   const options = { nodes: '3', 'time-limit': '4', rate: '60', 'checkpoint-entries': '20', nemesis };
-  const runs = (SOAK ? seeds(1) : [3]).map((seed) => simulateActors(notes, seed, options));
+  const runs = (SOAK ? seeds(2) : [3]).map((seed) => simulateActors(notes, seed, options));
   expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
   // Some run must take every event, or some kinds of delta are not tested.
   expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);
