@@ -54,7 +54,10 @@ const FILTER_PARAMETERS = Object.fromEntries(
 /** The description and the schema of each query parameter. */
 export const PARAMETERS = {
   prefix: ['Only keys that begin with this text', TEXT],
-  limit: ['Maximum number of items; 100 by default', { type: 'integer', minimum: 1, maximum: 1000 }],
+  limit: [
+    'Maximum number of items; 100 by default, or about 10,000 for the keys of a lease',
+    { type: 'integer', minimum: 1, maximum: 1000 },
+  ],
   after: ['The `next` of the previous page', TEXT],
   at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
   lease: ['The id of a lease to attach the key to', TEXT],
@@ -79,7 +82,7 @@ type Parameter = keyof typeof PARAMETERS;
 export const QUERIES = {
   key: ['since'],
   keys: ['prefix', 'limit', 'after', 'at', 'since'],
-  lease: ['after'],
+  lease: ['limit', 'after'],
   conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],

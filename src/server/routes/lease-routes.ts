@@ -13,7 +13,7 @@ import type { Ask } from '../http/authorization.ts';
 import { hashClient } from '../http/cursors.ts';
 import { parseKeyParameter, parseLeaseId, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
-import { ENVELOPE_BYTES, failure, refuseConditions } from '../http/route-helpers.ts';
+import { ENVELOPE_BYTES, failure, parsePage, refuseConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
@@ -36,9 +36,16 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     id: string,
     action: 'kv.read' | 'kv.write',
     after: Bytes,
+    limit = Number.POSITIVE_INFINITY,
   ) => {
     await awaitReadable(node, null);
-    const work = node.keys.leases.listKeys(id, limitBytes(PAGE_BYTES), after === '' ? '' : `${after}\0`);
+    const hasRoom = limitBytes(PAGE_BYTES);
+    let count = 0;
+    const fits = (key: Bytes) => {
+      count += 1;
+      return count <= limit && hasRoom(key);
+    };
+    const work = node.keys.leases.listKeys(id, fits, after === '' ? '' : `${after}\0`);
     const { names, hasMore } = await readInSlices(node, work);
     const keys = names.map(bytesToText);
     const ask = routes.bindHook(request);
@@ -74,7 +81,9 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   addClientResource(routes, '/leases/:id', {
     async GET(request, reply) {
       const id = await admit(request, QUERIES.lease);
-      const { keys, next } = await listKeys(request, id, 'kv.read', parseKeyParameter(request, 'after'));
+      const after = parseKeyParameter(request, 'after');
+      const limit = 'limit' in (request.query as object) ? parsePage(request).limit : undefined;
+      const { keys, next } = await listKeys(request, id, 'kv.read', after, limit);
       const { outcome, index } = await node.request({ type: 'read_lease', id }, ENVELOPE_BYTES);
       if (outcome.type !== 'read_lease_ok') throw failure(outcome);
       reply.header('actorum-index', index);

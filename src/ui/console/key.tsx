@@ -90,7 +90,7 @@ function LitChart({ chart, state }: { readonly chart: string; readonly state: st
 }
 
 function LeaseDetails({ name, id }: { readonly name: string; readonly id: string }) {
-  const { value: lease, error } = useAnswer<Lease>(`leases/${id}`);
+  const { value: lease, error } = useAnswer<Lease>(`leases/${id}?limit=${SHOWN_KEYS}`);
   const others = lease?.keys.filter((key) => key !== name) ?? [];
   return (
     <Sheet title="Lease" name="lease" tools={<code>{id}</code>}>
@@ -102,25 +102,23 @@ function LeaseDetails({ name, id }: { readonly name: string; readonly id: string
             Expires in <b>{spanText(lease.remainingMs)}</b> unless it is renewed. Its TTL is{' '}
             {spanText(lease.ttlMs)}. A write here keeps the key attached.
           </p>
-          <p class="quiet">
-            {others.length === 0
-              ? 'It has no other keys.'
-              : `It has ${lease.next === null ? '' : 'over '}${counted(others.length, 'other key')}:`}
-          </p>
+          <p class="quiet">{introduceKeys(others.length, lease.next !== null)}</p>
           <ul hidden={others.length === 0}>
-            {others.slice(0, SHOWN_KEYS).map((key) => (
+            {others.map((key) => (
               <li key={key}>
                 <KeyLink name={key} />
               </li>
             ))}
-            {others.length > SHOWN_KEYS ? (
-              <li class="quiet">and {formatNumber(others.length - SHOWN_KEYS)} more</li>
-            ) : null}
           </ul>
         </div>
       ) : null}
     </Sheet>
   );
+}
+
+function introduceKeys(count: number, hasMore: boolean): string {
+  if (hasMore) return `It has more than ${SHOWN_KEYS} keys, including:`;
+  return count === 0 ? 'It has no other keys.' : `It has ${counted(count, 'other key')}:`;
 }
 
 function Versions({ name, register }: KeyProps) {

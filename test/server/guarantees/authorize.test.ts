@@ -119,6 +119,8 @@ it('a lease lists its keys in pages, and its revocation asks about the last one,
   const page = await askLeader('GET', `/leases/${lease}`);
   const rest = await askLeader('GET', `/leases/${lease}?after=${page.next}`);
   expect([...page.keys, ...rest.keys, rest.next]).toEqual(['paged/', ...keys, null]);
+  const two = await askLeader('GET', `/leases/${lease}?limit=2&after=paged/`);
+  expect(two).toMatchObject({ keys: keys.slice(0, 2), next: keys[1] });
   const revoke = (headers: object) =>
     cluster.nodes.ask('n1', 'DELETE', `/leases/${lease}`, undefined, headers);
   expect([await revoke({ deny: 'kv.write paged/z' }), await revoke({})]).toMatchObject([

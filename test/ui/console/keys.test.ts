@@ -90,6 +90,9 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await page.getByLabel('value').fill('"tea"');
     await press('Write');
     await shows('.versions pre', '"tea"');
+    await Promise.all(Array.from({ length: 30 }, (_, i) => cluster.put(`!${i}`, i, { lease: lease.id })));
+    await shows('.lease', 'It has more than 20 keys');
+    await expect.poll(() => page.locator('.lease li').count(), { timeout: 30_000 }).toBe(20);
     await lease.revoke();
     await lights('linear-register.absent');
   });
