@@ -233,7 +233,11 @@ function createErrorConverter(requestLog: RequestLog, { denials }: AuditLog) {
     const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
     // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
     const isProbe = request.url === '/ready' || request.url === '/health';
-    if (failure.status >= 500 && !isProbe) requestLog.add(request, reply, failure.status, reason);
+    // A joining node asks for its promotion until it has caught up, and logs the refusal itself.
+    const isDeferredChange =
+      failure.status === 503 && request.method === 'POST' && request.url === '/members';
+    if (failure.status >= 500 && !isProbe && !isDeferredChange)
+      requestLog.add(request, reply, failure.status, reason);
     if (failure.status === 401) denials.unauthenticated += 1;
     if (failure.status === 403) denials.forbidden += 1;
     return failure;

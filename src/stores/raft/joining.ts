@@ -58,6 +58,8 @@ const ANSWER_MS = 30_000;
  * The timeout for a joining node to catch up with the leader. It is generous because the snapshot may be very large.
  */
 const CATCH_UP_MS = 24 * 60 * 60 * 1000;
+/** The interval at which a joining node logs why it is not a voter yet. */
+const PROGRESS_MS = 5000;
 
 /**
  * Adds a node to the cluster as a learner, waits for it to catch up, and promotes it to a voter.
@@ -92,5 +94,11 @@ export async function joinCluster(
         `${id} was removed; stop it, or add it again: npx actorum admin add ${id} --via ${url}`,
       );
   }
-  await changeMembers(transport, { add: [id] }, { deadlineMs: CATCH_UP_MS, tell });
+  let toldMs = Number.NEGATIVE_INFINITY;
+  const tellProgress = (text: string) => {
+    if (http.nowMs() - toldMs < PROGRESS_MS) return;
+    toldMs = http.nowMs();
+    tell(text);
+  };
+  await changeMembers(transport, { add: [id] }, { deadlineMs: CATCH_UP_MS, tell: tellProgress });
 }

@@ -8,6 +8,7 @@ import {
   type Transport,
   transferLeadership,
 } from '../../../../src/stores/raft/admin/changes.ts';
+import { joinCluster } from '../../../../src/stores/raft/joining.ts';
 import { ScriptedCluster } from '../../../maelstrom/golden/cluster.ts';
 
 /** Complete changes in a simulated cluster, in virtual time. */
@@ -80,6 +81,24 @@ describe('a change of members', () => {
     };
     expect(voters(await changeMembers(transport, { add: ['n4'] }, { tell }))).toBe('n1 n2 n3 n4');
     expect(told.some((text) => /^n4 (is too far behind|has not been heard)/.test(text))).toBe(true);
+  });
+
+  it('by a joining node reports its wait every five seconds, and not with each attempt', async () => {
+    cluster.isolate('n4');
+    const startMs = cluster.nowMs;
+    let lines = 0;
+    const tell = () => {
+      lines += 1;
+      if (lines === 2) cluster.heal();
+    };
+    await joinCluster('n2', transport, {
+      id: 'n4',
+      wasAdded: false,
+      tell,
+      signal: new AbortController().signal,
+    });
+    expect(lines).toBe(2);
+    expect(cluster.nowMs - startMs).toBeGreaterThan(5000);
   });
 
   it('fails after its deadline, and says what it waited for', async () => {
