@@ -109,7 +109,7 @@ function textOf(directory: string, inspection: Inspection): string {
   else
     line(
       'verdict',
-      `damaged (${damage.length} ${damage.length === 1 ? 'fault' : 'faults'}): no node starts from this directory; ${RESTORE}`,
+      `damaged (${damage.length} ${damage.length === 1 ? 'fault' : 'faults'}): a node stops as soon as it reads the damaged data; ${RESTORE}`,
     );
   return `${lines.join('\n')}\n`;
 }
@@ -150,5 +150,7 @@ function describeState(
 
 function countOf({ items, bytes }: { readonly items: number; readonly bytes: number }, what = ''): string {
   const name = what === '' ? '' : ` ${what}${items === 1 ? '' : 's'}`;
+  // The size of a damaged part is unknown.
+  if (items > 0 && bytes === 0) return `${items}${name}`;
   return `${items}${name}, ${bytes} bytes`;
 }

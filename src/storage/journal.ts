@@ -148,6 +148,6 @@ function damagedFrame(name: string, position: number, before: number | undefined
   return new StorageError(
     'damaged',
     `${which} of the journal (${name}, byte ${position}) is damaged`,
-    `acknowledged data is lost; ${RESTORE}`,
+    `acknowledged data is lost on this node; ${RESTORE}`,
   );
 }

@@ -246,7 +246,7 @@ function readOnly(layer: Layer, inner: Engine<Bytes>): Engine<Bytes> {
   });
 }
 
-const MISSING_ADVICE = `acknowledged data is lost; ${RESTORE}`;
+const MISSING_ADVICE = `acknowledged data is lost on this node; ${RESTORE}`;
 
 /** Reads the batches that are in the journals and not yet in the inner engine. */
 function replay(files: JournalFiles, inner: Engine<Bytes>) {

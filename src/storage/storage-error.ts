@@ -37,7 +37,7 @@ export function damaged(fault: string): StorageError {
   return new StorageError(
     'damaged',
     fault,
-    `acknowledged data is lost ("npx actorum inspect-data" lists all damage); ${RESTORE}`,
+    `acknowledged data is lost on this node ("npx actorum inspect-data" lists all damage); ${RESTORE}`,
   );
 }
 
