@@ -188,7 +188,9 @@ describe('a snapshot that is being sent', () => {
 
   it('ends with an error if an item is lost between two reads of a chunk', () => {
     const { engine, disk } = begun();
-    const reader = disk.openSnapshot() as SnapshotReader;
+    const opened = disk.openSnapshot() as SnapshotReader;
+    // With one item in each chunk, the second pass reaches the positions and tallies of the first.
+    const reader: SnapshotReader = { ...opened, read: (after) => opened.read(after, 1) };
     expect(shown(reader)).toEqual({ old: MANY });
     engine.records.set([...engine.keys('S', 'T')][1] as string, null);
     expect(() => shown(reader)).toThrow('should have');

@@ -118,7 +118,7 @@ it('a lease with too many keys is logged once, and its slow refusals leave time 
   const scans = vi.spyOn(state.keys.leases, 'listKeys');
   while (scans.mock.calls.length < 2) {
     pass(5000, { commits: false });
-    pass(100);
+    expect(pass(100)).toBe(1);
   }
   pass(50_000);
   expect(scans).toHaveBeenCalledTimes(2);
