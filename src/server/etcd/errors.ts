@@ -80,7 +80,7 @@ export const UNSERVED = [
     service: 'etcdserverpb.Maintenance',
     methods: ['Hash', 'HashKV'],
     path: 'maintenance/hash',
-    instead: '"actorum inspect-data"',
+    instead: 'the automatic audit, in which the members compare hashes of their states',
   },
   {
     service: 'etcdserverpb.Maintenance',
