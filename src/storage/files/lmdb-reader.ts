@@ -5,7 +5,8 @@ import type { Key } from '../engine.ts';
 import { type Commit, LmdbFile, type Tree } from './lmdb-file.ts';
 import type { Page } from './lmdb-page.ts';
 
-const CACHED_PAGES = 1024;
+/** Enough for the leaves of about 100,000 large values, which a list of their keys reads in any order. */
+const CACHED_PAGES = 4096;
 const EMPTY: Tree = { root: 0, height: 0, count: 0 };
 
 type StoredRecord = readonly [key: Key, value: Buffer];
