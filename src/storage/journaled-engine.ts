@@ -63,6 +63,8 @@ export class JournaledEngine implements Engine<Bytes> {
   /** The number of writes that have not ended. */
   #writes = 0;
   #isAppending = false;
+  /** The backlog that a compaction has caused. It falls as the inner engine catches up. */
+  #toleratedBacklog = 0;
   /** Repeats the commit that waits for the inner engine. */
   #retryCommit: (() => void) | null = null;
   /** The callbacks of `flush` that wait for the next move to the inner engine. */
@@ -148,7 +150,9 @@ export class JournaledEngine implements Engine<Bytes> {
     // The node has synced everything that it has acknowledged before it closes the directory.
     if (this.#onStopped !== null) return;
     if (this.#failure !== null) return done(this.#failure);
-    if (this.#standby === null && this.#backlog >= MAX_BACKLOG) {
+    // Waiting for a compaction, or for the batches that it has delayed, would depose a healthy leader.
+    if (this.#inner.isCompacting) this.#toleratedBacklog = this.#backlog;
+    if (this.#standby === null && this.#backlog >= MAX_BACKLOG + this.#toleratedBacklog) {
       this.#retryCommit = () => this.commit(batch, done);
       return;
     }
@@ -208,6 +212,7 @@ export class JournaledEngine implements Engine<Bytes> {
     const isDue = this.#flushes.length > 0 || this.#backlog >= 1;
     if (!isDue || this.#standby === null) return;
     const full = this.#journal;
+    this.#toleratedBacklog = Math.min(this.#toleratedBacklog, this.#backlog);
     this.#folding = this.#top;
     this.#foldingBytes = this.#topBytes;
     this.#top = new Layer();

@@ -172,9 +172,9 @@ describe('a journal', () => {
   });
 });
 
-it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
-  'a journal stops growing while the database is slow, and passes on its result: %j',
-  (result) => {
+describe('a journal in front of a slow database', () => {
+  /** Commits up to 100 batches, until one has to wait. */
+  function fill({ isCompacting }: { readonly isCompacting: boolean }) {
     const files: JournalFiles = {
       paths: ['a', 'b'],
       foldBytes: PAGE_BYTES,
@@ -183,19 +183,29 @@ it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
       clear: (_path, done) => done(null),
       append: (_path, _frame, done) => done(null),
     };
-    const database = new MemoryEngine<Uint8Array>();
+    const database = Object.assign(new MemoryEngine<Uint8Array>(), { isCompacting });
     const opened = vi.fn();
     JournaledEngine.open(files, database, opened);
     const engine: JournaledEngine = opened.mock.lastCall?.[0];
-    const slow: Done[] = [];
-    database.commit = (_batch, done) => void slow.push(done as Done);
-
+    const waiting: Done[] = [];
+    database.commit = (_batch, done) => void waiting.push(done as Done);
     const results: unknown[] = [];
-    let begun = 0;
-    for (; begun === results.length && begun < 100; begun += 1)
+    for (let begun = 0; begun === results.length && begun < 100; begun += 1)
       engine.commit([[`key ${begun}`, text('value')]], (failure) => results.push(failure));
-    expect(begun).toBeLessThan(20);
-    slow[0]?.(result);
-    expect(results.slice(begun - 1)).toEqual([result]);
-  },
-);
+    return { results, waiting };
+  }
+
+  it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
+    'stops growing, and passes on the result %j',
+    (result) => {
+      const { results, waiting } = fill({ isCompacting: false });
+      expect(results.splice(0).length).toBeLessThan(20);
+      waiting[0]?.(result);
+      expect(results).toEqual([result]);
+    },
+  );
+
+  it('does not wait for a compaction', () => {
+    expect(fill({ isCompacting: true }).results).toHaveLength(100);
+  });
+});

@@ -37,6 +37,7 @@ export class LmdbEngine implements Engine<Bytes> {
   readonly #file: string;
   /** Settles when the latest commit or compaction has ended. Each waits for the one before it. */
   #latest: Promise<unknown> = Promise.resolve();
+  #compactions = 0;
   /** Called before each commit, with about the space that it may need. */
   beforeCommit: (bytes: number) => void = () => {};
 
@@ -78,6 +79,10 @@ export class LmdbEngine implements Engine<Bytes> {
     return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
   }
 
+  get isCompacting(): boolean {
+    return this.#compactions > 0;
+  }
+
   get(key: Key): Bytes | null {
     return this.last(key, `${key}\0`)?.[1] ?? null;
   }
@@ -115,9 +120,12 @@ export class LmdbEngine implements Engine<Bytes> {
    */
   shrink(): Promise<void> {
     const folder = join(dirname(this.#file), COPY_FOLDER);
+    this.#compactions += 1;
     return this.#inTurn(() =>
       this.#replaceByCopy(folder).finally(() => rm(folder, { recursive: true, force: true })),
-    );
+    ).finally(() => {
+      this.#compactions -= 1;
+    });
   }
 
   /** Waits for running commits, and closes the database. */

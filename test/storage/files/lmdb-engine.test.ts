@@ -32,7 +32,9 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   await before;
   const during = commit(['during', small]);
   expect(engine.get('before')).toEqual(small);
+  expect(engine.isCompacting).toBe(true);
   await Promise.all([shrunk, during]);
+  expect(engine.isCompacting).toBe(false);
   await commit(['after', small]);
   await engine.close();
 
