@@ -155,6 +155,20 @@ it('a follower takes checkpoints between the deletions that it has missed, and t
   expect(cluster.hosts.map((host) => [...keysOf(host).scan(rangeOfPrefix(''))].length)).toEqual([40, 40, 40]);
 });
 
+it('a burst of writes that is large for the heap reaches the disk in small checkpoints', async () => {
+  const cluster = new RaftCluster(() => createMachine({}), {}, { heapBytes: 64_000 });
+  await cluster.run();
+  const taken = vi.spyOn(StateItems.prototype, 'takeChanges');
+  onTestFinished(() => taken.mockRestore());
+  const answers = Array.from({ length: 100 }, (_, i) =>
+    cluster.begin({ type: 'write', key: `k${i}`, value: i }),
+  );
+  await cluster.run();
+  expect(answers.flat().map(({ outcome }) => outcome.type)).toEqual(Array(100).fill('write_ok'));
+  expect(taken).toHaveBeenCalled();
+  for (const { value } of taken.mock.results) expect(value.length).toBeLessThan(25);
+});
+
 const DELETE_ALL = { type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false } as const;
 
 it.each([
