@@ -13,11 +13,8 @@ const LOG_TIME_MS = MAX_LEAD_MS / 2;
 export const MAX_OPEN_EXPIRIES = 500;
 /** A refused expiry is proposed again after this many ticks. */
 const RETRY_TICKS = 20;
-/** Writes wait while a lease's keys are counted. If they are too many again, the pause is so many times that long. */
-const REST_FACTOR = 20;
-
-/** When to propose an expiry again, and how often it has been refused for lack of room. */
-type Retry = { readonly tick: number; readonly refusals: number };
+/** Writes wait while a lease's keys are counted. After a refusal, one tick for so many keys leaves them most of the time. */
+const KEYS_PER_TICK = 500;
 
 type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (answer: Answer) => void) => void;
 
@@ -28,8 +25,10 @@ export class LeaseTimer {
   readonly #propose: Propose;
   readonly #notify: (notice: Notice) => void;
   #openExpiries = 0;
-  /** The leases whose expiry has failed. */
-  readonly #failed = new Map<string, Retry>();
+  /** The leases whose expiry has failed, each with the tick at which to propose it again. */
+  readonly #failed = new Map<string, number>();
+  /** The leases whose refusal has been logged. */
+  readonly #logged = new Set<string>();
   /** The time of the lease clock at which this leader has started to count. */
   #startMs = 0;
   #isLoggingTime = false;
@@ -46,6 +45,7 @@ export class LeaseTimer {
     this.#ports = ports;
     this.#propose = propose;
     this.#notify = notify;
+    replica.state.keys.onRefusedExpiry = (id, keys) => this.#noteRefusal(id, keys);
   }
 
   /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
@@ -76,31 +76,34 @@ export class LeaseTimer {
   }
 
   #expireDue(): void {
-    for (const [id, { tick, refusals }] of this.#failed) {
-      if (tick > this.#ticks) continue;
+    for (const [id, retryTick] of this.#failed) {
+      if (retryTick > this.#ticks) continue;
       this.#failed.delete(id);
-      this.#expire(id, refusals);
+      this.#expire(id);
     }
     const room = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
-    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id, 0);
+    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id);
   }
 
-  #expire(id: string, earlierRefusals: number): void {
-    const startTick = this.#ticks;
+  #expire(id: string): void {
     this.#openExpiries += 1;
     this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) => {
       this.#openExpiries -= 1;
-      if (outcome.type !== 'error') return;
-      const isRefused = outcome.reason === 'noRoomToDelete';
-      // The first refusal may have waited behind another deletion, which has taken the room.
-      const restTicks = isRefused && earlierRefusals > 0 ? REST_FACTOR * (this.#ticks - startTick) : 0;
-      this.#failed.set(id, {
-        tick: this.#ticks + Math.max(RETRY_TICKS, restTicks),
-        refusals: earlierRefusals + Number(isRefused),
-      });
-      if (isRefused && earlierRefusals === 1)
-        this.#notify({ kind: 'overdue lease', text: describeOverdue(id) });
+      if (outcome.type === 'error') this.#postpone(id, RETRY_TICKS);
+      else this.#logged.delete(id);
     });
+  }
+
+  /** The request of a refused expiry may have timed out by then, so its outcome would not tell. */
+  #noteRefusal(id: string, countedKeys: number): void {
+    if (!this.#isTicking) return;
+    this.#postpone(id, countedKeys / KEYS_PER_TICK);
+    if (!this.#logged.has(id)) this.#notify({ kind: 'overdue lease', text: describeOverdue(id) });
+    this.#logged.add(id);
+  }
+
+  #postpone(id: string, ticks: number): void {
+    this.#failed.set(id, Math.max(this.#failed.get(id) ?? 0, this.#ticks + ticks));
   }
 
   /** The intervals start short and then double, so that the clock also advances if leaders keep changing. */

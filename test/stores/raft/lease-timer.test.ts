@@ -111,21 +111,17 @@ it('an expiry for which a disk has no room delays no other, and is proposed agai
   expect(pass(2000)).toBe(0);
 });
 
-it('a lease with too many keys is logged once, and its slow refusals leave time for other writes', () => {
-  const { state, apply, limits, notices, pass } = startLeader();
-  apply({ type: 'write', key: 'a', value: 1, lease: '1' });
-  limits.deletionLimit = 0;
-  const scans = vi.spyOn(state.keys.leases, 'listKeys');
-  while (scans.mock.calls.length < 2) {
-    pass(5000, { commits: false });
-    expect(pass(100)).toBe(1);
-  }
-  pass(50_000);
+it('a lease with too many keys is logged once, and counted again only after minutes', () => {
+  const { state, notices, pass } = startLeader();
+  const scans = vi.spyOn(state.keys.leases, 'listKeys').mockImplementation(function* () {
+    yield 1;
+    return { names: new Array(1_000_000), hasMore: true };
+  });
+  expect(pass(300_000)).toBe(1);
   expect(scans).toHaveBeenCalledTimes(2);
-  pass(50_000);
   expect(notices).toEqual([expect.stringContaining('the lease 1 cannot expire')]);
-  apply({ type: 'delete', key: 'a' });
-  expect(pass(2100)).toBe(0);
+  scans.mockRestore();
+  expect(pass(200_000)).toBe(0);
 });
 
 it('a recovery, which may have lost renewals, starts each TTL again', () => {

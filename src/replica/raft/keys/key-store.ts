@@ -61,6 +61,8 @@ export class KeyStore {
   readonly watches = new KeyWatches(this.#getHistory);
   /** Runs the reads of this node's clients. */
   readonly reads = new Slicer();
+  /** Called when a lease has too many keys to expire, with the number of those that were counted. */
+  onRefusedExpiry: (id: string, keys: number) => void = () => {};
   readonly #items: StateItems;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
@@ -210,6 +212,7 @@ export class KeyStore {
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
       const { names, hasMore } = yield* this.leases.listKeys(id, this.deleted.createBudget(op));
+      if (hasMore && op.action === 'expire') this.onRefusedExpiry(id, names.length);
       if (hasMore) return refuseDeletion(names.length);
       yield* this.#writeAtomically(names.map((key) => [key, null]));
       this.leases.remove(id);
