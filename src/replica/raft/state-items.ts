@@ -24,7 +24,7 @@ const MOVED_ITEMS = 4;
 /** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
 const MAX_MOVED_AT_ONCE = 20_000;
 
-type Change = readonly [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
+type Change = [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
 
 /** How memory holds a written item. Reads return the same value either way. */
 type WriteOptions = {
@@ -43,10 +43,19 @@ type WriteOptions = {
 class Layer {
   readonly changes = new Map<string, Change>();
   readonly sorted = sortedMap<Change>();
+  /** How many clones of `sorted` are in use. They share its changes. */
+  clones = 0;
 
   add(change: Change): void {
     this.changes.set(change[0], change);
     this.sorted.set(change[0], change);
+  }
+
+  /** Gives a change another value. Without clones, that needs no search in the tree. */
+  replace(change: Change, value: Json | undefined, isText: boolean): void {
+    if (this.clones > 0) return this.add([change[0], value, change[2], isText]);
+    change[1] = value;
+    change[3] = isText;
   }
 
   delete(name: string): void {
@@ -148,6 +157,8 @@ export class StateItems {
     const layers = this.#listVisible().map((layer) => layer.clone());
     const checkpoint = this.#checkpoint;
     const version = this.#version;
+    const [newest] = this.#layers;
+    newest.clones += 1;
     if (checkpoint !== null) checkpoint.users += 1;
     const read = <T>(name: string) => {
       const change = findChange(layers, name);
@@ -162,13 +173,18 @@ export class StateItems {
       scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
       reportDamage: (error) => this.reportDamage(error),
       readAll: () => this.#readAll(layers, checkpoint),
-      close: () => release(checkpoint),
+      close: () => {
+        newest.clones -= 1;
+        release(checkpoint);
+      },
     };
   }
 
   /** Runs work whose writes all become visible at its end. No checkpoint may begin before that. */
   *isolate(work: Sliced): Sliced {
-    const visible = this.#layers[0].sorted.clone();
+    const [newest] = this.#layers;
+    const visible = newest.sorted.clone();
+    newest.clones += 1;
     try {
       for (const cost of work) {
         this.#visible = visible;
@@ -180,6 +196,7 @@ export class StateItems {
       this.#visible = visible;
       throw error;
     }
+    newest.clones -= 1;
   }
 
   /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
@@ -278,7 +295,7 @@ export class StateItems {
     else if (change[2] && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
-    } else layer.add([name, value, change[2], isText]);
+    } else layer.replace(change, value, isText);
     // This write does not belong to the paused work.
     this.#visible?.set(name, [name, value, isNew, isText]);
     if (isNew && options?.isCached) this.#cache.set(name, [name, value, isNew, isText]);

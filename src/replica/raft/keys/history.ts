@@ -57,6 +57,9 @@ export type Link = {
   later: Link | null;
 };
 
+/** The changes of one key. */
+type Chain = { latest: Link };
+
 type Block = {
   readonly number: number;
   readonly links: Link[];
@@ -78,8 +81,10 @@ export class KeyHistory {
   readonly #items: StateItems;
   readonly #limitBytes: number;
   readonly #blocks: Block[] = [];
-  /** The latest change of each key that has one. */
-  readonly #latest = sortedMap<Link>();
+  /** The keys that have changes. */
+  readonly #chains = new Map<Bytes, Chain>();
+  /** The same keys in order. Only the first change of a key searches this tree. */
+  readonly #sortedChains = sortedMap<Chain>();
   #bytes = 0;
   #revision: number;
   #floor: number;
@@ -143,7 +148,8 @@ export class KeyHistory {
     if (this.#wouldOverflow(writes)) {
       // This spares building an index that the same revision would trim again, key by key.
       this.#floor = revision;
-      this.#latest.clear();
+      this.#chains.clear();
+      this.#sortedChains.clear();
       yield* this.#dropThrough(revision);
       this.clear(revision);
     }
@@ -246,7 +252,7 @@ export class KeyHistory {
 
   /** Returns the first key of a range that has changed after `revision`, with its item at that revision. */
   findChanged(range: KeyRange, revision: number): KeyEntry | null {
-    for (const [key, latest] of this.#latest.entries(range.from)) {
+    for (const [key, { latest }] of this.#sortedChains.entries(range.from)) {
       if (!isInRange(range, key)) break;
       if (latest.revision <= revision) continue;
       let link = latest;
@@ -279,7 +285,8 @@ export class KeyHistory {
   }
 
   #link(block: Block, revision: number, key: Bytes, growth: number): void {
-    const earlier = this.#latest.get(key) ?? null;
+    const chain = this.#chains.get(key);
+    const earlier = chain?.latest ?? null;
     // The changes of a key share one string.
     const link = {
       revision,
@@ -290,9 +297,15 @@ export class KeyHistory {
       earlier,
       later: null,
     };
-    if (earlier !== null) earlier.later = link;
-    this.#latest.set(link.key, link);
     block.links.push(link);
+    if (chain === undefined) return this.#addChain({ latest: link });
+    chain.latest.later = link;
+    chain.latest = link;
+  }
+
+  #addChain(chain: Chain): void {
+    this.#chains.set(chain.latest.key, chain);
+    this.#sortedChains.set(chain.latest.key, chain);
   }
 
   #openBlock(): Block {
@@ -359,8 +372,8 @@ export class KeyHistory {
   #dropOldest(): void {
     const block = this.#blocks.shift() as Block;
     for (const { key, later } of block.links) {
-      if (later === null) this.#latest.delete(key);
-      else later.earlier = null;
+      if (later !== null) later.earlier = null;
+      else if (this.#chains.delete(key)) this.#sortedChains.delete(key);
     }
     for (const id of block.contents) this.#items.set(CONTENTS + id, undefined);
     this.#bytes -= block.bytes;
