@@ -14,7 +14,9 @@ import { backupPages } from '../../src/replica/raft/backup.ts';
 import { DeletedBytes } from '../../src/replica/raft/keys/deleted-bytes.ts';
 import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { KEY_LIMIT_BYTES } from '../../src/server/http/headers.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
+import { type DiskUse, roomForDeletions } from '../../src/storage/files/disk-space.ts';
 import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { runToEnd } from '../../src/util/sliced.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
@@ -184,6 +186,14 @@ it.each([
   keys.deleted.createBudget = () => fits;
   expect(runToEnd(keys.apply({ ...op, deletionLimit }, 50))).toMatchObject({ reason: 'noRoomToDelete' });
   expect(fits.mock.calls.length).toBeLessThan(deletionLimit / 8000);
+});
+
+it('a disk without any free space allows the deletion of the longest key', () => {
+  const keys = new KeyStore(new StateItems(), 0);
+  const key = 'k'.repeat(KEY_LIMIT_BYTES);
+  runToEnd(keys.apply({ type: 'write', key, value: 1 }, 1));
+  const deletionLimit = roomForDeletions({ freeBytes: 0, reusableBytes: 0, roomBytes: 0 } as DiskUse);
+  expect(runToEnd(keys.apply({ type: 'delete', key, deletionLimit }, 2)).type).toBe('delete_ok');
 });
 
 it.runIf(SOAK)(

@@ -70,8 +70,10 @@ export class DeletedBytes {
   createBudget({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): (key: string) => boolean {
     let total = this.#total;
     return (key) => {
+      // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
+      const fits = total + estimateDiskSpace(key) <= deletionLimit;
       total += estimateRemoval(key);
-      return total <= deletionLimit;
+      return fits;
     };
   }
 
@@ -108,5 +110,9 @@ export function estimateRemovals(name: string, count: number): number {
 }
 
 function estimateRemoval(key: string): number {
-  return Math.max(PAGE_BYTES + KEY_COPIES * key.length, HEAP_COPIES * key.length);
+  return Math.max(estimateDiskSpace(key), HEAP_COPIES * key.length);
+}
+
+function estimateDiskSpace(key: string): number {
+  return PAGE_BYTES + KEY_COPIES * key.length;
 }
