@@ -45,7 +45,7 @@ export function replaceObjects<T>(root: T, replace: (value: object) => unknown):
   return resolve(root) as T;
 }
 
-function isObject(value: unknown): value is object {
+export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 

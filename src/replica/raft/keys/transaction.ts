@@ -27,6 +27,7 @@ import {
 } from '../../../../machines/keys/values.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
 import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
+import { isObject } from '../../../util/containers.ts';
 import { counted } from '../../../util/format.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
@@ -219,7 +220,7 @@ function checkSteps({ keys, leases }: Setting, steps: readonly Leaf[]): Refusal 
 type Selection = { readonly items: KeyValue[]; readonly hasMore: boolean; readonly count: number | null };
 type Ranked = {
   readonly key: Bytes;
-  /** The item, or its JSON text. */
+  /** The item, or its JSON text if that takes less memory. */
   readonly stored: KeyItem | string;
   readonly rank: Bytes | number;
   /** What the key counts towards the length of the result while it is sorted. */
@@ -428,6 +429,7 @@ class Draft {
     const state = this.#decode(key, item, needsValue);
     if (!this.#setting.format.isJson) {
       this.#lengthen(RESULT_LENGTH + key.length + (needsValue ? sizeOf(item) : 0));
+      // A parsed object can take many times the memory of its text.
       return isObject(state.value)
         ? { ...state, value: JSON.stringify(state.value), encoding: 'json' }
         : state;
@@ -478,11 +480,6 @@ class Draft {
       yield entry;
     }
   }
-}
-
-/** A parsed object can take many times its size in memory, so long lists hold its text instead. */
-function isObject(value: KeyValue['value']): boolean {
-  return typeof value === 'object' && value !== null;
 }
 
 function passesFilters(key: Bytes, [written, , created, , lease]: KeyItem, step: ReadStep): boolean {
