@@ -188,7 +188,11 @@ it('a full disk refuses a deletion that it cannot record, and accepts its parts'
     const { status, text } = await ask(cluster.url('n1'), 'DELETE', path);
     expect([status, text]).toEqual([503, expect.stringMatching(/Delete in parts.*"applied":false/)]);
   }
-  expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toHaveLength(100 * parts.length);
+  const countKeys = async (after: string): Promise<number> => {
+    const { body } = await cluster.ask('n1', 'GET', `/leases/${lease}?after=${after}`);
+    return body.keys.length + (body.next === null ? 0 : await countKeys(body.next));
+  };
+  expect(await countKeys('')).toBe(100 * parts.length);
   // Together, the parts are too large as well. The client retries the refused ones.
   const client = connect([cluster.url('n1')], { deadlineMs: 100_000 });
   onTestFinished(() => client.close());
