@@ -113,8 +113,12 @@ function readBody(bytes: Uint8Array, view: DataView, start: number, head: Head):
     const keyBytes = view.getUint16(position);
     const valueBytes = view.getUint32(position + 2) - 1;
     position += PUT_HEAD_BYTES;
-    let key = '';
-    for (let i = 0; i < keyBytes; i += 1) key += String.fromCharCode(bytes[position + i] as number);
+    // A string that is built by appending would take 32 bytes for each character.
+    const key: string = Reflect.apply(
+      String.fromCharCode,
+      null,
+      bytes.subarray(position, position + keyBytes),
+    );
     position += keyBytes;
     batch.push([key, valueBytes < 0 ? null : bytes.subarray(position, position + valueBytes)]);
     position += Math.max(0, valueBytes);

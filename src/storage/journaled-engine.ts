@@ -14,6 +14,8 @@ export type JournalFiles = {
   readonly paths: readonly [string, string];
   /** When a file has this many bytes, its batches are moved to the inner engine. */
   readonly foldBytes: number;
+  /** The memory up to which a compaction lets the batches of one file grow. */
+  readonly maxMemoryBytes: number;
   /** The bytes of a file; null if it does not exist. */
   read(path: string): Bytes | null;
   /** Creates each file that does not exist. */
@@ -28,6 +30,8 @@ export type JournalFiles = {
 const FOLD_RECORDS = 20_000;
 /** A batch waits for the inner engine when the journal has so many times the bytes or records that start a move. */
 const MAX_BACKLOG = 16;
+/** About the memory that a record takes during a restart, besides its key and its value. */
+const RECORD_BYTES = 400;
 /** One commit to the inner engine has at most so many. Passing them on blocks the node for some milliseconds. */
 const COMMIT_RECORDS = 2000;
 /**
@@ -152,6 +156,9 @@ export class JournaledEngine implements Engine<Bytes> {
     if (this.#failure !== null) return done(this.#failure);
     // Waiting for a compaction, or for the batches that it has delayed, would depose a healthy leader.
     if (this.#inner.isCompacting) this.#toleratedBacklog = this.#backlog;
+    // A journal that exhausts the memory would end the node, and again at each restart.
+    const memoryBytes = this.#journalBytes + RECORD_BYTES * this.#top.size;
+    if (memoryBytes >= this.#files.maxMemoryBytes) this.#toleratedBacklog = 0;
     if (this.#standby === null && this.#backlog >= MAX_BACKLOG + this.#toleratedBacklog) {
       this.#retryCommit = () => this.commit(batch, done);
       return;

@@ -172,12 +172,22 @@ describe('a journal', () => {
   });
 });
 
+it('reads long keys into little more memory than their size', () => {
+  const batch = Array.from({ length: 4000 }, (_, i) => [String(i).padEnd(500, 'k'), null] as const);
+  const frame = serializeFrame({ number: 1, batch });
+  const before = process.memoryUsage().heapUsed;
+  const frames = readFrames(frame, 'journal');
+  expect(process.memoryUsage().heapUsed - before).toBeLessThan(16 * frame.length);
+  expect(frames).toEqual([{ number: 1, batch }]);
+});
+
 describe('a journal in front of a slow database', () => {
   /** Commits up to 100 batches, until one has to wait. */
-  function fill({ isCompacting }: { readonly isCompacting: boolean }) {
+  function fill({ isCompacting = false, maxMemoryBytes = Number.POSITIVE_INFINITY }) {
     const files: JournalFiles = {
       paths: ['a', 'b'],
       foldBytes: PAGE_BYTES,
+      maxMemoryBytes,
       read: () => null,
       create: (done) => done(null),
       clear: (_path, done) => done(null),
@@ -207,5 +217,12 @@ describe('a journal in front of a slow database', () => {
 
   it('does not wait for a compaction', () => {
     expect(fill({ isCompacting: true }).results).toHaveLength(100);
+  });
+
+  it('waits for a compaction before it exhausts the memory', () => {
+    const { results, waiting } = fill({ isCompacting: true, maxMemoryBytes: 50 * PAGE_BYTES });
+    expect(results.splice(0).length).toSatisfy((count) => count > 40 && count < 50);
+    waiting[0]?.(null);
+    expect(results).toEqual([null]);
   });
 });

@@ -12,6 +12,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { HEAP_BYTES } from '../../host/heap.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
@@ -25,6 +26,8 @@ import { StorageError } from '../storage-error.ts';
  * extending the file.
  */
 const PREPARED_BYTES = 4 * 1024 * 1024;
+/** A restart reads each journal at once, and `readFileSync` refuses files above 2 GiB. */
+const MAX_JOURNAL_BYTES = 1.5 * 1024 ** 3;
 const ZEROS = new Uint8Array(512 * 1024);
 
 /**
@@ -91,6 +94,7 @@ export function trimJournals(directory: string): void {
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
   readonly foldBytes = (PREPARED_BYTES * 3) / 4;
+  readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
   readonly #directory: string;
   readonly #makeRoom: MakeRoom;
   /** The files that take frames, each with the length of its used part and of its zeros, in bytes. */
