@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, fromPromise, setup } from 'xstate';
 import { adminCommand } from '../../src/cli/admin.ts';
 import { connect } from '../../src/client/index.ts';
@@ -13,6 +13,7 @@ import { SOAK, soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/ports.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { readText, sendPlainly } from './plain-request.ts';
+import { ServedCluster } from './served-cluster.ts';
 
 /** Nodes on a small real file system. These tests are skipped for a user who may not mount one. */
 
@@ -23,10 +24,14 @@ const VALUE = JSON.stringify('x'.repeat(200_000));
 /** Gives a node a small file system. @returns its root; null if it cannot be mounted */
 function mountSmallDisk(cluster: EmbeddedCluster, id: string, mib = 28): string | null {
   const root = join(cluster.directory, 'small');
+  cluster.dataDirs.set(id, join(root, id));
+  return mountAt(root, mib);
+}
+
+function mountAt(root: string, mib: number): string | null {
   mkdirSync(root);
   if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', root]).status !== 0) return null;
   onTestFinished(() => void spawnSync('umount', ['--lazy', root]));
-  cluster.dataDirs.set(id, join(root, id));
   return root;
 }
 
@@ -243,6 +248,46 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
     await succeed('n3', 'DELETE', '/kv/kept');
     expect((await cluster.ask('n3', 'GET', '/kv/seen/0/0')).status).toBe(404);
     expect(cluster.failure('n3')).toBe(null);
+  });
+
+  it('stops before its heap is full, and recovers with more space', { timeout: 600_000 }, async ({
+    skip,
+  }) => {
+    const ids = ['n1', 'n2', 'n3'];
+    const cluster = await ServedCluster.plan(ids);
+    onTestFinished(() => cluster.end());
+    const root = mountAt(join(cluster.directory, 'n3'), 400) ?? skip('this user may not mount a file system');
+    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=256`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
+    const succeed = (id: string, method: string, path: string, body?: object) =>
+      expect
+        .poll(() => ask(cluster.url(id), method, path, JSON.stringify(body)), PATIENCE)
+        .toMatchObject({ status: 200 });
+    const resize = (bytes: number) => spawnSync('mount', ['-o', `remount,size=${bytes}`, root]);
+    for (const id of ids) start(id);
+    const parts = Array.from({ length: 45 }, (_, part) => `seen/${part}/`);
+    for (const part of parts) {
+      const success = Array.from({ length: 100 }, (_, i) => ({
+        type: 'put',
+        key: `${part}${i}`.padEnd(8000),
+        value: 1,
+      }));
+      await succeed('n1', 'POST', '/txn', { success });
+    }
+    await succeed('n3', 'POST', '/compact', {});
+    await cluster.stop('n3', 'SIGKILL');
+    resize(400 * MIB - availableBytes(root));
+    for (const part of parts) await succeed('n1', 'DELETE', `/kv?prefix=${part}`);
+
+    start('n3');
+    await expect.poll(() => cluster.hasEnded('n3'), PATIENCE).toBe(true);
+    expect(cluster.output('n3')).toContain('do not fit in its memory; give n3 more space');
+    resize(1000 * MIB);
+    start('n3');
+    await succeed('n3', 'GET', '/kv');
+    expect((await ask(cluster.url('n3'), 'GET', '/kv')).text).toContain('"items":[]');
+    await succeed('n3', 'PUT', '/kv/a', {});
   });
 });
 

@@ -4,6 +4,7 @@ import { lastIndex } from '../../../machines/raft/log.ts';
 import { isVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import { monotonicMs } from '../../host/clock.ts';
+import { HEAP_BYTES } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { packageVersion } from '../../host/package.ts';
 import type { Notice } from '../../protocol/notice.ts';
@@ -98,6 +99,8 @@ const STALL_TICKS = 5;
 const PROGRESS_MS = 5000;
 /** `DeletedBytes` assumes the worst case. Neighbouring keys share pages, and need less by this factor. */
 const DELETION_MARGIN = 8;
+/** Twice what this node lets a leader accept, so only deletions that it has missed can exceed this. */
+const MAX_UNSAVED_DELETIONS = 2 * HEAP_BYTES;
 
 export type HealthHost = {
   readonly id: string;
@@ -209,6 +212,14 @@ export class HealthMonitor {
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
     this.#updateDisk((disk) => disk.countWritten(bytes));
+    this.#haltIfDeletionsFillHeap();
+  }
+
+  /** Only a checkpoint frees their memory. A node that waited for space instead could still be elected. */
+  #haltIfDeletionsFillHeap(): void {
+    const { id, replica } = this.#host;
+    if (replica.state.keys.deleted.unsaved <= MAX_UNSAVED_DELETIONS || !this.lacksRoomForDeletions) return;
+    replica.halt(describeLackOfRoom(id, 'and they do not fit in its memory'));
   }
 
   /** Measures this node's disk now; undefined without a data directory. */
@@ -380,9 +391,9 @@ function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
 }
 
-function describeLackOfRoom(id: string): string {
+function describeLackOfRoom(id: string, consequence = 'so the cluster accepts no further ones'): string {
   return (
-    `the disk of ${id} has no room to record earlier deletions, so the cluster accepts no further ones; ` +
+    `the disk of ${id} has no room to record earlier deletions, ${consequence}; ` +
     `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`
   );
 }
