@@ -154,11 +154,7 @@ export class JournaledEngine implements Engine<Bytes> {
     // The node has synced everything that it has acknowledged before it closes the directory.
     if (this.#onStopped !== null) return;
     if (this.#failure !== null) return done(this.#failure);
-    // Waiting for a compaction, or for the batches that it has delayed, would depose a healthy leader.
-    if (this.#inner.isCompacting) this.#toleratedBacklog = this.#backlog;
-    // A journal that exhausts the memory would end the node, and again at each restart.
-    const memoryBytes = this.#journalBytes + RECORD_BYTES * this.#top.size;
-    if (memoryBytes >= this.#files.maxMemoryBytes) this.#toleratedBacklog = 0;
+    this.#limitBacklog();
     if (this.#standby === null && this.#backlog >= MAX_BACKLOG + this.#toleratedBacklog) {
       this.#retryCommit = () => this.commit(batch, done);
       return;
@@ -213,6 +209,18 @@ export class JournaledEngine implements Engine<Bytes> {
   /** The size of the journal in use, where 1 is enough to move it to the inner engine. */
   get #backlog(): number {
     return Math.max(this.#journalBytes / this.#files.foldBytes, this.#top.size / FOLD_RECORDS);
+  }
+
+  /**
+   * Waiting for a compaction, or for the batches that it has delayed, would depose a healthy leader. But a journal that
+   * exhausts the memory would end the node, and again at each restart. So the compaction is aborted in time.
+   */
+  #limitBacklog(): void {
+    const { compaction } = this.#inner;
+    const memoryShare = (this.#journalBytes + RECORD_BYTES * this.#top.size) / this.#files.maxMemoryBytes;
+    if (compaction) this.#toleratedBacklog = this.#backlog;
+    if (memoryShare >= 1 / 2) compaction?.abort();
+    if (memoryShare >= 1) this.#toleratedBacklog = 0;
   }
 
   #foldIfDue(): void {

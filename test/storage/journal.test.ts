@@ -193,7 +193,8 @@ describe('a journal in front of a slow database', () => {
       clear: (_path, done) => done(null),
       append: (_path, _frame, done) => done(null),
     };
-    const database = Object.assign(new MemoryEngine<Uint8Array>(), { isCompacting });
+    const compaction = isCompacting ? new AbortController() : null;
+    const database = Object.assign(new MemoryEngine<Uint8Array>(), { compaction });
     const opened = vi.fn();
     JournaledEngine.open(files, database, opened);
     const engine: JournaledEngine = opened.mock.lastCall?.[0];
@@ -202,7 +203,7 @@ describe('a journal in front of a slow database', () => {
     const results: unknown[] = [];
     for (let begun = 0; begun === results.length && begun < 100; begun += 1)
       engine.commit([[`key ${begun}`, text('value')]], (failure) => results.push(failure));
-    return { results, waiting };
+    return { results, waiting, isAborted: compaction?.signal.aborted };
   }
 
   it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
@@ -216,10 +217,15 @@ describe('a journal in front of a slow database', () => {
   );
 
   it('does not wait for a compaction', () => {
-    expect(fill({ isCompacting: true }).results).toHaveLength(100);
+    expect(fill({ isCompacting: true })).toMatchObject({ results: { length: 100 }, isAborted: false });
   });
 
-  it('waits for a compaction before it exhausts the memory', () => {
+  it('aborts a compaction before it has to wait', () => {
+    const filled = fill({ isCompacting: true, maxMemoryBytes: 150 * PAGE_BYTES });
+    expect(filled).toMatchObject({ results: { length: 100 }, isAborted: true });
+  });
+
+  it('waits before it exhausts the memory, if the database stays slow', () => {
     const { results, waiting } = fill({ isCompacting: true, maxMemoryBytes: 50 * PAGE_BYTES });
     expect(results.splice(0).length).toSatisfy((count) => count > 40 && count < 50);
     waiting[0]?.(null);

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { renameSync, statfsSync } from 'node:fs';
 import { mkdir, open as openFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -37,7 +38,9 @@ export class LmdbEngine implements Engine<Bytes> {
   readonly #file: string;
   /** Settles when the latest commit or compaction has ended. Each waits for the one before it. */
   #latest: Promise<unknown> = Promise.resolve();
-  #compactions = 0;
+  /** Settles when the latest compaction has removed its folder, which an aborted one does after its turn. */
+  #latestShrink: Promise<unknown> = Promise.resolve();
+  compaction: AbortController | null = null;
   /** Called before each commit, with about the space that it may need. */
   beforeCommit: (bytes: number) => void = () => {};
 
@@ -79,10 +82,6 @@ export class LmdbEngine implements Engine<Bytes> {
     return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
   }
 
-  get isCompacting(): boolean {
-    return this.#compactions > 0;
-  }
-
   get(key: Key): Bytes | null {
     return this.last(key, `${key}\0`)?.[1] ?? null;
   }
@@ -116,21 +115,18 @@ export class LmdbEngine implements Engine<Bytes> {
   /**
    * Replaces the file by a copy without unused pages. Reads continue meanwhile, and commits wait. After a crash, the
    * directory has the old file or the new one, with the same records.
-   * @throws Error if the copy cannot be written. The old file then stays in use
+   * @throws Error if the copy cannot be written, or `compaction` is aborted. The old file then stays in use
    */
   shrink(): Promise<void> {
-    const folder = join(dirname(this.#file), COPY_FOLDER);
-    this.#compactions += 1;
-    return this.#inTurn(() =>
-      this.#replaceByCopy(folder).finally(() => rm(folder, { recursive: true, force: true })),
-    ).finally(() => {
-      this.#compactions -= 1;
-    });
+    const result = this.#latestShrink.then(() => this.#compact());
+    this.#latestShrink = result.catch(() => {});
+    return result;
   }
 
   /** Waits for running commits, and closes the database. */
-  close(): Promise<void> {
-    return this.#inTurn(() => this.#db.close().finally(() => this.#reader.close()));
+  async close(): Promise<void> {
+    await this.#latestShrink;
+    await this.#inTurn(() => this.#db.close().finally(() => this.#reader.close()));
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
@@ -169,14 +165,39 @@ export class LmdbEngine implements Engine<Bytes> {
     this.#reader.followCommit();
   }
 
-  async #replaceByCopy(folder: string): Promise<void> {
-    const old = this.#db;
+  async #compact(): Promise<void> {
+    const folder = join(dirname(this.#file), COPY_FOLDER);
+    this.compaction = new AbortController();
+    const { signal } = this.compaction;
+    const aborted = once(signal, 'abort');
+    let copied = Promise.resolve();
+    try {
+      await this.#inTurn(async () => {
+        copied = this.#writeCopy(folder);
+        await Promise.race([copied, aborted]);
+        if (signal.aborted)
+          throw new Error('the writes during the copy did not fit in memory; try again when there are fewer');
+        await this.#replaceByCopy(folder);
+      });
+    } finally {
+      this.compaction = null;
+      // LMDB cannot cancel a copy, but it can commit during one.
+      await copied.catch(() => {});
+      await rm(folder, { recursive: true, force: true });
+    }
+  }
+
+  async #writeCopy(folder: string): Promise<void> {
     await mkdir(folder, { mode: 0o700 });
-    await old.backup(folder, true);
-    // The copy has new pointers, even where the original has a damaged one.
-    checkLmdbFile(this.#file, 0);
+    await this.#db.backup(folder, true);
     const file = await openFile(join(folder, 'data.mdb'), 'r+');
     await Promise.all([file.chmod(0o600), file.sync()]).finally(() => file.close());
+  }
+
+  async #replaceByCopy(folder: string): Promise<void> {
+    const old = this.#db;
+    // The copy has new pointers, even where the original has a damaged one.
+    checkLmdbFile(this.#file, 0);
     // The copy is opened before it gets its name, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);
     try {

@@ -8,9 +8,10 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_KEY_BYTES, type Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { checkLmdbFile } from '../../../src/storage/files/lmdb-file.ts';
@@ -32,9 +33,9 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   await before;
   const during = commit(['during', small]);
   expect(engine.get('before')).toEqual(small);
-  expect(engine.isCompacting).toBe(true);
+  expect(engine.compaction).not.toBeNull();
   await Promise.all([shrunk, during]);
-  expect(engine.isCompacting).toBe(false);
+  expect(engine.compaction).toBeNull();
   await commit(['after', small]);
   await engine.close();
 
@@ -42,6 +43,29 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   expect([...reopened.keys('a', 'z')]).toEqual(['after', 'before', 'during']);
   await reopened.close();
   expect(statSync(join(directory, 'data.mdb')).size).toBeLessThan(100_000);
+  expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
+});
+
+it('an aborted compaction lets commits pass its copy, and the next one keeps them', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const engine = await LmdbEngine.open(directory);
+  const commit = (key: string) => new Promise((done) => engine.commit([[key, Buffer.from('1')]], done));
+  await commit('before');
+  const file = await open(join(directory, 'data.mdb'));
+  await file.close();
+  const sync = vi.spyOn(Object.getPrototypeOf(file), 'sync').mockImplementationOnce(() => {
+    engine.compaction?.abort();
+    return commit('during');
+  });
+  onTestFinished(() => sync.mockRestore());
+  const [aborted, next] = [engine.shrink(), engine.shrink()];
+  await expect(aborted).rejects.toThrow('try again');
+  await Promise.all([next, engine.close()]);
+
+  const reopened = await LmdbEngine.open(directory);
+  expect([...reopened.keys('a', 'z')]).toEqual(['before', 'during']);
+  await reopened.close();
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
 });
 
