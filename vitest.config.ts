@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { MORE, soakOnly } from './test/support/more.ts';
+import { MORE, SOAK, soakOnly } from './test/support/more.ts';
 
 /** These tests replace modules, so each needs a process of its own. */
 const ISOLATED = ['test/regressions/two-processes-lock-one-directory.test.ts'];
@@ -46,8 +46,8 @@ class LongestFirst extends BaseSequencer {
 const V8_FLAGS = fileURLToPath(new URL('test/support/v8-flags.cjs', import.meta.url));
 
 const COMMON = {
-  // For machines that are slow or busy.
-  testTimeout: Math.max(300_000, 120_000 * MORE),
+  // For machines that are slow or busy. A soak has the real sizes, however few its runs are.
+  testTimeout: SOAK ? 120_000 * Math.max(10, MORE) : 300_000,
   hookTimeout: 120_000,
   expect: { poll: { timeout: 60_000 } },
   pool: 'forks',

@@ -18,7 +18,7 @@ import { ServedCluster } from './served-cluster.ts';
 /** Nodes on a small real file system. These tests are skipped for a user who may not mount one. */
 
 const MIB = 1024 * 1024;
-const PATIENCE = { timeout: 60_000, interval: 100 };
+const PATIENCE = { timeout: SOAK ? 400_000 : 60_000, interval: 100 };
 const VALUE = JSON.stringify('x'.repeat(200_000));
 
 /** Gives a node a small file system. @returns its root; null if it cannot be mounted */
@@ -199,7 +199,7 @@ it('a full disk refuses a deletion that it cannot record, and accepts its parts'
   };
   expect(await countKeys('')).toBe(100 * parts.length);
   // Together, the parts are too large as well. The client retries the refused ones.
-  const client = connect([cluster.url('n1')], { deadlineMs: 100_000 });
+  const client = connect([cluster.url('n1')], { deadlineMs: 2 * PATIENCE.timeout });
   onTestFinished(() => client.close());
   await Promise.all(parts.map((part) => client.deletePrefix(part)));
   expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toEqual([]);
@@ -250,9 +250,7 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
     expect(cluster.failure('n3')).toBe(null);
   });
 
-  it('stops before its heap is full, and recovers with more space', { timeout: 600_000 }, async ({
-    skip,
-  }) => {
+  it('stops before its heap is full, and recovers with more space', async ({ skip }) => {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await ServedCluster.plan(ids);
     onTestFinished(() => cluster.end());
