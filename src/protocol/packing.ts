@@ -104,7 +104,8 @@ function decodeText(bytes: Uint8Array, start: number): string {
   return asBuffer(bytes)?.toString('utf8', start) ?? decoder.decode(bytes.subarray(start));
 }
 
-function decodeBytes(bytes: Uint8Array): Bytes {
+/** Returns a string with one character for each byte. */
+export function decodeBytes(bytes: Uint8Array): Bytes {
   return (
     asBuffer(bytes)?.toString('latin1') ?? Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
   );

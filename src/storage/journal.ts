@@ -1,3 +1,4 @@
+import { decodeBytes } from '../protocol/packing.ts';
 import { crc32 } from '../util/hash.ts';
 import type { Put } from './engine.ts';
 import { RESTORE, StorageError } from './storage-error.ts';
@@ -113,12 +114,7 @@ function readBody(bytes: Uint8Array, view: DataView, start: number, head: Head):
     const keyBytes = view.getUint16(position);
     const valueBytes = view.getUint32(position + 2) - 1;
     position += PUT_HEAD_BYTES;
-    // A string that is built by appending would take 32 bytes for each character.
-    const key: string = Reflect.apply(
-      String.fromCharCode,
-      null,
-      bytes.subarray(position, position + keyBytes),
-    );
+    const key = decodeBytes(bytes.subarray(position, position + keyBytes));
     position += keyBytes;
     batch.push([key, valueBytes < 0 ? null : bytes.subarray(position, position + valueBytes)]);
     position += Math.max(0, valueBytes);
