@@ -199,7 +199,7 @@ it('a full disk refuses a deletion that it cannot record, and accepts its parts'
   };
   expect(await countKeys('')).toBe(100 * parts.length);
   // Together, the parts are too large as well. The client retries the refused ones.
-  const client = connect([cluster.url('n1')], { deadlineMs: 2 * PATIENCE.timeout });
+  const client = connect([cluster.url('n1')], { deadlineMs: SOAK ? PATIENCE.timeout : 100_000 });
   onTestFinished(() => client.close());
   await Promise.all(parts.map((part) => client.deletePrefix(part)));
   expect((await cluster.ask('n1', 'GET', `/leases/${lease}`)).body.keys).toEqual([]);
