@@ -177,7 +177,9 @@ export class LmdbEngine implements Engine<Bytes> {
         await Promise.race([copied, aborted]);
         if (signal.aborted)
           throw new Error('the writes during the copy did not fit in memory; try again when there are fewer');
-        await this.#replaceByCopy(folder);
+        // The last close of the replaced file frees its blocks, which takes seconds. This one runs in the thread pool.
+        const replaced = await openFile(this.#file);
+        await this.#replaceByCopy(folder).finally(() => replaced.close());
       });
     } finally {
       this.compaction = null;
