@@ -487,6 +487,10 @@ describe('faults', () => {
       await inject((cluster) => cluster.elect('n2', ['n2', 'n3']));
       const index = await follower.put(key, 'new');
       calls.push(...readThrice(impatient, key).map(orUnavailable));
+      // A leader confirms session reads, too, and n1 may step down only after this election.
+      await inject(({ nodes }) =>
+        eventually(async () => expect((await nodes.ask('n1', 'GET', '/status')).body.leader).toBeNull()),
+      );
       expect(await Promise.all(readThrice(leader, key, 'session'))).toEqual(['old', 'old', 'old']);
       expect(await Promise.all(calls)).toEqual(calls.map(() => 'unavailable'));
       await inject(({ nodes }) => nodes.heal());
