@@ -41,11 +41,7 @@ async function buildPlayPage(build) {
   // The page is also published without the package.
   const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
   mkdirSync('dist/play', { recursive: true });
-  const page = pageOf([PLAY], script).replace(
-    '>',
-    '><!-- Generated from src/ui/play/page by `npm run play`. -->',
-  );
-  writeFileSync('dist/play/index.html', page);
+  writeFileSync('dist/play/index.html', pageOf([PLAY], script));
 }
 
 /** Fills src/ui/page.html with the head of the last folder, with the styles of all folders, and with the script. */

@@ -1,6 +1,6 @@
 /** Builds the documentation site into site/dist. The Markdown that VitePress reads is collected in site/pages. */
 import { execFileSync } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { Application, PageEvent } from 'typedoc';
 import { build } from 'vitepress';
 import { writeCliReference } from './cli-reference.mjs';
@@ -26,7 +26,7 @@ async function writeApiReference() {
 rmSync(PAGES, { recursive: true, force: true });
 copyGuides();
 runNode('scripts/build.mjs', '--no-types');
-runActorum('play', '--out', `${PAGES}/public/docs/play/index.html`);
+cpSync(`${ROOT}/dist/play/index.html`, `${PAGES}/public/docs/play/index.html`);
 writeCliReference(runActorum);
 await writeApiReference();
 await build();

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 export const PAGES = join(ROOT, 'site/pages');
 
-const ASSET = /\.(svg|png|html)$/;
+const ASSET = /\.(svg|png)$/;
 /** Matches code as well as link targets, so that text that only looks like a link is skipped. */
 const CODE_OR_LINK = /^```[\s\S]*?^```|`[^`\n]+`|\]\(([^)\s#:]+)(#[^)\s]*)?\)/gm;
 
@@ -64,9 +64,7 @@ export function copyGuides() {
       if (link === undefined) return match;
       const target = resolveLink(page, link);
       files.add(target);
-      // With a target, VitePress's router leaves a standalone page to the browser.
-      const attributes = target.endsWith('.html') ? '{target="_self"}' : '';
-      return `](/${toSitePath(target)}${anchor})${attributes}`;
+      return `](/${toSitePath(target)}${anchor})`;
     });
 
   // The loop also visits the files that renderGuide adds.
