@@ -31,7 +31,7 @@ type Place = { readonly x: number; readonly y: number };
 const executable = findBrowser();
 
 it('the page is smaller than 1 MB', () => {
-  for (const file of [BUILT, BUILT]) expect(statSync(file).size).toBeLessThan(1_000_000);
+  expect(statSync(BUILT).size).toBeLessThan(1_000_000);
 });
 
 describe.skipIf(executable === null)('the page, in a browser', () => {
@@ -88,7 +88,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   }
 
   it('gives the same hashes as Node', async () => {
-    await open(`${COMMITTED}#t=0`);
+    await open(`${BUILT}#t=0`);
     for (const link of LINKS) {
       await follow(`${link}&run=1`);
       expect(await page.getByRole('alert').count(), link).toBe(0);
