@@ -16,11 +16,6 @@ export const WORKLOADS = [
 ] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
-/** The workloads that Maelstrom itself defines. */
-export const MAELSTROM_WORKLOADS = WORKLOADS.filter(
-  (name) => name !== 'ryw-kv' && name !== 'lww-kv' && name !== 'txn-read-committed',
-);
-
 const WITH_LOG: ReadonlySet<string> = new Set<Workload>([
   'lin-kv',
   'ryw-kv',

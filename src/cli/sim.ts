@@ -4,10 +4,11 @@ import type { Mode } from '../../machines/conflict-store/operations.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
+import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { guessNote, loadScenario } from '../testing/scenario/load.ts';
-import { checkReceivers, countNodes, type ProtocolDefinition } from '../testing/scenario/protocol.ts';
+import { checkReceivers, countNodes } from '../testing/scenario/protocol.ts';
 import type { Scenario } from '../testing/scenario/scenario.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
@@ -72,7 +73,7 @@ export async function loadActors(file: string): Promise<Scenario> {
 
 /** Lets this process perform runs with the protocol of a module. */
 export async function registerProtocol(file: string): Promise<ProtocolDefinition> {
-  const protocol = await loadProtocol<ProtocolDefinition>(file);
+  const protocol = await loadProtocol(file);
   MODULE_RUNS.set(file, (...given) => new ProtocolRun(protocol, ...given));
   return protocol;
 }

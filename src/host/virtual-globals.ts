@@ -2,14 +2,30 @@ import { Prng } from '../util/prng.ts';
 
 /** Gives the user's machines a virtual clock and seeded random numbers, so that a seed of `sim` or `check` replays. */
 
+/** Supplies each reading: milliseconds for the clocks, and a number in [0, 1) for the other two sources. */
+export type Readings = (source: 'Date.now()' | 'performance.now()' | 'Math.random()' | 'crypto') => number;
+
 /** Each bundle has its own copy of this module, and they share the state. */
 const CURRENT = Symbol.for('actorum.virtual');
-type Virtual = { readonly nowMs: number; random(): number };
-const shared = globalThis as { [CURRENT]?: Virtual | undefined };
+const shared = globalThis as { [CURRENT]?: Readings | undefined };
+
+/** Takes one reading; undefined outside of `withReadings`. The supplier itself sees the real clock. */
+function read(source: Parameters<Readings>[0]): number | undefined {
+  const supply = shared[CURRENT];
+  shared[CURRENT] = undefined;
+  try {
+    return supply?.(source);
+  } finally {
+    shared[CURRENT] = supply;
+  }
+}
 
 const RealDate = Date;
-const nowMs = () => shared[CURRENT]?.nowMs ?? RealDate.now();
-const VirtualDate = createVirtualDate(nowMs);
+const realRandom = Math.random;
+const VirtualDate = createVirtualDate(() => read('Date.now()') ?? RealDate.now());
+const random = () => read('Math.random()') ?? realRandom();
+const monotonicMs = () =>
+  read('performance.now()') ?? Object.getPrototypeOf(performance).now.call(performance);
 
 /** Returns a `Date` that takes the present time from `readMs`. Its instances are real dates. */
 export function createVirtualDate(readMs: () => number): DateConstructor {
@@ -23,58 +39,89 @@ export function createVirtualDate(readMs: () => number): DateConstructor {
 
 function randomBytes<T extends ArrayBufferView>(view: T): T {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
-  for (let i = 0; i < bytes.length; i += 1) bytes[i] = 256 * (shared[CURRENT] as Virtual).random();
+  let word = 0;
+  for (let i = 0; i < bytes.length; i += 1) {
+    word = i % 4 === 0 ? 2 ** 32 * (read('crypto') as number) : word >>> 8;
+    bytes[i] = word;
+  }
   return view;
 }
 
 /** A UUID of version 4 (RFC 9562, section 5.4). */
 function randomUUID(): string {
-  return 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replace(/[xy]/g, (place) => {
-    const digit = Math.floor(16 * (shared[CURRENT] as Virtual).random());
-    return (place === 'x' ? digit : 8 + (digit % 4)).toString(16);
-  });
+  const digits = Array.from(randomBytes(new Uint8Array(15)), (byte) => byte.toString(16).padStart(2, '0'));
+  return digits.join('').replace(/(.{8})(.{4})(.{3})(.{3})/, '$1-$2-4$3-8$4-');
 }
 
-/**
- * Calls a function while `Date` and `performance` show `nowMs`, and `Math.random` and `crypto` draw from `seed`. Errors get
- * no stack, because that would differ between equal runs.
- */
-export function withVirtualGlobals<T>(timeMs: number, seed: () => number, run: () => T): T {
-  let prng: Prng | undefined;
-  const random = () => {
-    prng ??= new Prng(seed());
-    return prng.between(0, 1);
-  };
+/** Calls a function while `Date`, `performance`, `Math.random` and `crypto` take their values from `supply`. */
+export function withReadings<T>(supply: Readings, run: () => T): T {
   const { crypto } = globalThis;
-  const usual = [shared[CURRENT], Date, Math.random, performance.now, Error.stackTraceLimit] as const;
+  const usual = [shared[CURRENT], Date, Math.random, performance.now] as const;
   const { randomUUID: usualUUID, getRandomValues } = crypto;
-  [shared[CURRENT], globalThis.Date, Math.random] = [{ nowMs: timeMs, random }, VirtualDate, random];
-  [performance.now, Error.stackTraceLimit] = [nowMs, 0];
+  [shared[CURRENT], globalThis.Date, Math.random, performance.now] = [
+    supply,
+    VirtualDate,
+    random,
+    monotonicMs,
+  ];
   Object.assign(crypto, { randomUUID, getRandomValues: randomBytes });
   try {
     return run();
   } finally {
-    [shared[CURRENT], globalThis.Date, Math.random, performance.now, Error.stackTraceLimit] = usual;
+    [shared[CURRENT], globalThis.Date, Math.random, performance.now] = usual;
     Object.assign(crypto, { randomUUID: usualUUID, getRandomValues });
   }
 }
 
-/** Calls a function that must not use the clock or `Math.random`. If it does, `refuse` gets the name of the global. */
-export function withForbiddenGlobals<T>(refuse: (name: string) => never, run: () => T): T {
-  const usual = [Date, Math.random, performance.now] as const;
-  globalThis.Date = createVirtualDate(() => refuse('the time of Date'));
-  Math.random = () => refuse('Math.random()');
-  performance.now = () => refuse('performance.now()');
+/**
+ * Calls a function while the clocks show `timeMs`, and random numbers come from `seed`. Errors get no stack, because
+ * that would differ between equal runs.
+ */
+export function withVirtualGlobals<T>(timeMs: number, seed: () => number, run: () => T): T {
+  let prng: Prng | undefined;
+  const supply: Readings = (source) => {
+    if (source === 'Date.now()' || source === 'performance.now()') return timeMs;
+    prng ??= new Prng(seed());
+    return prng.fraction();
+  };
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return withReadings(supply, run);
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+/** Calls a function that must not start real timers or requests. If it does, `refuse` gets the name of the global. */
+export function withoutIo<T>(refuse: (name: string) => never, run: () => T): T {
+  const usual = [setTimeout, setInterval, fetch] as const;
+  globalThis.setTimeout = (() => refuse('setTimeout()')) as never;
+  globalThis.setInterval = () => refuse('setInterval()');
+  globalThis.fetch = () => refuse('fetch()');
   try {
     return run();
   } finally {
-    [globalThis.Date, Math.random, performance.now] = usual;
+    [globalThis.setTimeout, globalThis.setInterval, globalThis.fetch] = usual;
+  }
+}
+
+const SILENT_CONSOLE = new Proxy({} as Console, { get: () => () => {} });
+
+/** Calls a function that repeats earlier steps, whose log lines were printed already. */
+export function withoutConsole<T>(run: () => T): T {
+  const usual = console;
+  globalThis.console = SILENT_CONSOLE;
+  try {
+    return run();
+  } finally {
+    globalThis.console = usual;
   }
 }
 
 /**
- * Makes `node:crypto` follow `withVirtualGlobals`, too. Modules keep the functions that they import, so call this before
- * they are loaded. Outside of `withVirtualGlobals` the functions stay as they are.
+ * Makes `node:crypto` follow `withReadings`, too. Modules keep the functions that they import, so call this before
+ * they are loaded. Outside of `withReadings` the functions stay as they are.
  */
 export function followVirtualGlobals(crypto: typeof import('node:crypto')): void {
   const virtual = {
@@ -82,7 +129,7 @@ export function followVirtualGlobals(crypto: typeof import('node:crypto')): void
     randomBytes: (size: number) => randomBytes(Buffer.alloc(size)),
     randomInt: (first: number, second?: number) => {
       const [min, max] = second === undefined ? [0, first] : [first, second];
-      return min + Math.floor((max - min) * (shared[CURRENT] as Virtual).random());
+      return min + Math.floor((max - min) * random());
     },
   };
   for (const [name, call] of Object.entries(virtual) as [

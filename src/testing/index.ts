@@ -17,6 +17,7 @@
  * @module actorum/testing
  */
 
+export * from '../maelstrom/protocol/index.ts';
 // Two of the folders use each of these names.
 export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
 export * from './histories/index.ts';

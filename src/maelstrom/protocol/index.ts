@@ -1,4 +1,24 @@
-/** What `actorum node` loads only for `--protocol`. */
+/**
+ * Makes an XState machine the node of a distributed protocol. The same module then works with `actorum node`, `test`,
+ * `sim`, `check` and `charts`. See docs/write-a-protocol.md.
+ *
+ * @example
+ * const node = setup({ types: nodeTypes<'echo'>() }).createMachine({
+ *   on: { echo: { actions: reply(({ event }) => ({ type: 'echo_ok', echo: event.echo })) } },
+ * });
+ * export default protocol({ node, workload: 'echo' });
+ * @module actorum/protocol
+ */
 
-export { loadProtocol } from './load.ts';
-export { ProtocolReplica } from './replica.ts';
+export { type Call as RpcInput, type Computed, type Destination, reply, rpc, send } from './actions.ts';
+export {
+  type ClusterStatus,
+  type NetworkAssumptions,
+  type NodeSnapshots,
+  type ProtocolDefinition,
+  type ProtocolOptions,
+  protocol,
+  type RequestBody,
+} from './definition.ts';
+export * from './messages.ts';
+export { always, type Claim, eventually, eventuallyAlways, sometimes } from './properties.ts';

@@ -1,21 +1,32 @@
 import { Console } from 'node:console';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { loadModule } from '../../host/load-module.ts';
+import { followVirtualGlobals } from '../../host/virtual-globals.ts';
 import { UsageError } from '../../util/usage.ts';
-import type { NodeDefinition } from './step.ts';
+import type { ProtocolDefinition } from './definition.ts';
 
 /** Whether `protocol()` has made this value. It looks at a field, because a module has its own copy of this package. */
-export function isProtocol<P extends NodeDefinition>(value: unknown): value is P {
+export function isProtocol(value: unknown): value is ProtocolDefinition {
   return Object(value).kind === 'protocol';
 }
 
-/** Loads the module of `--protocol`. @throws UsageError if its default export is not a protocol */
-export async function loadProtocol<P extends NodeDefinition>(file: string): Promise<P> {
+/**
+ * Loads the module of `--protocol`.
+ * @param isVirtual whether the chart will get seeded random numbers
+ * @throws UsageError if its default export is not a protocol
+ */
+export async function loadProtocol(file: string, isVirtual = true): Promise<ProtocolDefinition> {
   // Stdout carries the messages of a node, or the result of `--json`.
   globalThis.console = new Console(process.stderr);
+  if (isVirtual) {
+    followVirtualGlobals(crypto);
+    syncBuiltinESMExports();
+  }
   const { default: exported } = await loadModule(file);
-  if (isProtocol<P>(exported)) return exported;
+  if (isProtocol(exported)) return exported;
   throw new UsageError(
     `the default export of ${file} is not a protocol`,
-    'add "export default protocol({ node, workload })", with protocol from actorum/testing',
+    'add "export default protocol({ node, workload })", with protocol from actorum/protocol',
   );
 }

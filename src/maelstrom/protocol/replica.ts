@@ -1,25 +1,23 @@
 import { Subject } from 'rxjs';
 import type { ClientAnswer, NodeMessage, RawMessage } from '../../../machines/maelstrom/events.ts';
-import type { JsonEvent } from '../../../machines/operations.ts';
+import type { Readings } from '../../host/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
-import type { DiskFailure, StoreChange } from '../../runtime/ports.ts';
-import {
-  type Cause,
-  type EarlierSteps,
-  isClient,
-  type NodeDefinition,
-  type NodeState,
-  type SendEvent,
-  stepNode,
-} from './step.ts';
+import type { DiskFailure } from '../../runtime/ports.ts';
+import { Prng } from '../../util/prng.ts';
+import type { ProtocolDefinition } from './definition.ts';
+import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
 
 type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
-export type ProtocolHooks = {
+export type ProtocolHost = NodeActorOptions & {
+  /** Whether the chart reads the node's clock and a seeded PRNG, in place of the globals of the process. */
+  readonly isVirtual: boolean;
+  /** Returns 32 random bits, which differ between nodes and between restarts. */
+  drawSeed(): number;
   /** Called after each step, before its messages leave. */
-  onStep?(cause: Cause, state: NodeState): void;
+  onStep?(id: string, cause: Cause, step: Step, actor: NodeActor): void;
   /** Called if the chart fails. It then gets no more events. */
   onError(error: unknown): void;
 };
@@ -30,31 +28,31 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
   readonly isAlone = false;
-  readonly #definition: NodeDefinition;
-  readonly #hooks: ProtocolHooks;
-  readonly #timers: CoreParts[3]['timers'];
+  readonly #id: string;
+  readonly #actor: NodeActor;
+  readonly #host: ProtocolHost;
+  readonly #ports: CoreParts[3];
   readonly #steps: CoreParts[5]['steps'];
   readonly #queue: PersistFirst<() => void>;
-  readonly #send: (message: SendEvent<JsonEvent>) => void;
   readonly #start: Cause;
+  readonly #read: Readings | undefined;
   readonly #isDurable: boolean;
-  readonly #clients = new Set<string>();
-  readonly #earlier: EarlierSteps = new Map();
-  #state: NodeState | null = null;
+  /** The messages of this turn. */
+  #outbox: Step['sent'] = [];
   #latestSync = 0;
   #hasStopped = false;
 
   constructor(
-    definition: NodeDefinition,
-    hooks: ProtocolHooks,
+    protocol: ProtocolDefinition,
+    host: ProtocolHost,
     [id, nodes, { disk, restored, isDurable }, ports, , streams]: CoreParts,
   ) {
-    this.#definition = definition;
-    this.#hooks = hooks;
-    this.#timers = ports.timers;
+    this.#id = id;
+    this.#actor = new NodeActor(protocol, host);
+    this.#host = host;
+    this.#ports = ports;
     this.#steps = streams.steps;
-    this.#isDurable = isDurable;
-    this.#send = ({ dest, body }) => this.#queue.put(() => ports.wire.send(id, dest, body), this.#latestSync);
+    this.#isDurable = isDurable && protocol.durable.length > 0;
     this.#queue = new PersistFirst(disk, {
       release: (run) => run(),
       onSync() {},
@@ -63,10 +61,17 @@ export class ProtocolReplica implements Replica, NodeCore {
         emit(this.failures, failure);
       },
     });
+    const read = createReadings(ports, host);
+    this.#read = host.isVirtual ? read : undefined;
     const fields = [...(restored.store?.items ?? [])]
-      .filter(([name]) => definition.durable.includes(name))
+      .filter(([name]) => protocol.durable.includes(name))
       .map(([name, text]) => [name, JSON.parse(text)]);
-    this.#start = { type: 'start', input: { id, nodes, stored: Object.fromEntries(fields) } };
+    this.#start = {
+      type: 'start',
+      input: { id, nodes, stored: Object.fromEntries(fields) },
+      // A node without a disk cannot know its earlier ids, so each start takes a random range.
+      lastCallId: Math.floor(read('crypto') * 1e12) * 1000,
+    };
   }
 
   start(): void {
@@ -77,81 +82,74 @@ export class ProtocolReplica implements Replica, NodeCore {
   submit(): void {}
 
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void {
-    for (const message of messages) {
-      if (message.type !== 'raw') continue;
-      const { from: src, body } = message;
-      if (!isClient(src)) this.#clients.add(src);
-      // A chart that talks to all nodes need not know about Maelstrom's suggested topology.
-      if (body.type === 'topology' && !this.#definition.node.events.includes('topology'))
-        this.#send({
-          type: 'send',
-          dest: src,
-          body: { type: 'topology_ok', in_reply_to: body.msg_id ?? null },
-        });
-      else this.#step({ type: 'message', src, body });
-    }
+    for (const message of messages)
+      if (message.type === 'raw') this.#step({ type: 'message', src: message.from, body: message.body });
   }
 
   endTurn(): void {
+    if (this.#isDurable) this.#attempt(() => this.#persist());
+    const messages = this.#outbox;
+    this.#outbox = [];
+    const sendAll = () => {
+      for (const { dest, body } of messages) this.#ports.wire.send(this.#id, dest, body);
+    };
+    if (messages.length > 0) this.#queue.put(sendAll, this.#latestSync);
     this.#queue.endTurn();
   }
 
   drain(completed: () => void): void {
+    this.endTurn();
     this.stop();
     this.#queue.put(completed, this.#latestSync);
-    this.endTurn();
   }
 
   stop(): void {
     this.#hasStopped = true;
+    // These messages may depend on fields that are now never stored.
+    if (this.#isDurable) this.#outbox = [];
   }
 
   #step(cause: Cause): void {
+    this.#attempt(() => {
+      const step = this.#actor.step(cause, this.#read);
+      if (this.#steps.observed) for (const transition of step.transitions) emit(this.#steps, transition);
+      this.#host.onStep?.(this.#id, cause, step, this.#actor);
+      for (const [name, delayMs] of step.timers) this.#updateTimer(name, delayMs);
+      for (const message of step.sent) this.#outbox.push(message);
+    });
+  }
+
+  #attempt(work: () => void): void {
     if (this.#hasStopped) return;
-    const { node: machine } = this.#definition;
-    const before = this.#state;
     try {
-      const { state, event, sent } = stepNode(this.#definition, before, cause, {
-        clients: this.#clients,
-        earlier: this.#earlier,
-      });
-      this.#state = state;
-      emit(this.#steps, {
-        actor: 'node',
-        // The suffix separates it from our own charts, such as "raft" and "broadcast".
-        chart: `${machine.id} node`,
-        machine,
-        event,
-        before: before?.snapshot ?? null,
-        snapshot: state.snapshot,
-        effects: sent,
-      });
-      this.#hooks.onStep?.(cause, state);
-      if (this.#isDurable) this.#persist(before, state);
-      this.#updateTimers(before, state);
-      for (const message of sent) this.#send(message);
+      work();
     } catch (error) {
       this.stop();
-      this.#hooks.onError(error);
+      this.#host.onError(error);
     }
   }
 
-  #persist(before: NodeState | null, { stored }: NodeState): void {
-    const changes = this.#definition.durable
-      .filter((name) => stored[name] !== before?.stored[name])
-      .map((name): StoreChange => [name, JSON.stringify(stored[name]) ?? null]);
+  #persist(): void {
+    const changes = this.#actor.takeDurableChanges();
     if (changes.length > 0) this.#latestSync = this.#queue.write({ type: 'store', changes, counters: {} });
   }
 
-  #updateTimers(before: NodeState | null, { timers }: NodeState): void {
-    for (const id of before?.timers.keys() ?? []) if (!timers.has(id)) this.#timers.clear(`chart ${id}`);
-    for (const [id, timer] of timers) {
-      if (timer === before?.timers.get(id)) continue;
-      // As in Node, a timer takes at least 1 ms. Otherwise a loop of timers would stop virtual time.
-      this.#timers.set(`chart ${id}`, Math.max(1, timer.delayMs), () => {
-        this.#step({ type: 'timer', id });
-        this.endTurn();
-      });
-    }
+  #updateTimer(name: string, delayMs: number | null): void {
+    if (delayMs === null) return this.#ports.timers.clear(name);
+    this.#ports.timers.set(name, delayMs, () => {
+      this.#step({ type: 'timer', name });
+      this.endTurn();
+    });
   }
+}
+
+function createReadings(ports: CoreParts[3], host: ProtocolHost): Readings {
+  // One generator has only 32 bits of state, so the random ids of a long campaign would collide.
+  const [first, second] = [new Prng(host.drawSeed()), new Prng(host.drawSeed())];
+  const startedMs = ports.nowMs();
+  return (source) => {
+    if (source === 'Date.now()') return ports.wallMs();
+    if (source === 'performance.now()') return ports.nowMs() - startedMs;
+    return (first.fraction() + second.fraction() + first.fraction() / 2 ** 32) % 1;
+  };
 }

@@ -1,47 +1,72 @@
-/** Compares and freezes the contexts of a user's chart. Both functions skip what a step has left unchanged. */
+import type { AnyActorRef } from 'xstate';
 
-/** Whether two values have the same classes and contents. A field that is undefined counts as absent. */
-export function isDeepEqual(a: unknown, b: unknown): boolean {
-  if (a === b || Object.is(a, b)) return true;
-  if (typeof a === 'function') return typeof b === 'function';
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (classOf(a) !== classOf(b)) return false;
-  if (a instanceof Map || a instanceof Set) return isDeepEqual([...a], [...(b as typeof a)]);
-  if (Array.isArray(a) && Array.isArray(b))
-    return a.length === b.length && a.every((item, index) => isDeepEqual(item, b[index]));
-  return Object.keys({ ...a, ...b }).every((name) => isDeepEqual(Reflect.get(a, name), Reflect.get(b, name)));
+/** The rules for the values in a user's chart. */
+
+/** A mistake in a user's chart. Until `NodeActor` adds the place, its message continues "the chart …". */
+export class ChartError extends Error {
+  override readonly name = 'ChartError';
 }
 
-function classOf(value: object): object {
-  return Object.getPrototypeOf(value) ?? Object.prototype;
+/** Every copy of XState has its own classes, so this looks at a field. */
+export function isActorRef(value: object): value is AnyActorRef {
+  return '_actorScope' in value;
+}
+
+function isPlain(value: object): boolean {
+  return Array.isArray(value) || (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
+}
+
+/** Whether a value stays the same on its way through JSON. A field that is undefined counts as absent. */
+function isJson(value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value);
+  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean';
+  if (value === null) return true;
+  // Unlike `every`, `findIndex` visits the holes of an array.
+  if (Array.isArray(value)) return value.findIndex((item) => !isJson(item)) < 0;
+  return isPlain(value) && Object.values(value).every((field) => field === undefined || isJson(field));
+}
+
+/** @throws ChartError if the value would change on its way through JSON */
+export function toJsonText(value: unknown, what: string): string {
+  if (isJson(value)) return JSON.stringify(value);
+  throw new ChartError(
+    `puts a value that is not JSON into ${what}; use arrays, plain objects and finite numbers`,
+  );
 }
 
 /** `Object.isFrozen` would also accept a value of which the chart has frozen only the top level. */
 const deeplyFrozen = new WeakSet<object>();
 
 /**
- * Makes every change to a value throw. The model checker shares one snapshot among many runs.
- * @param refuse gets the description of a part that can be neither frozen nor compared
+ * Makes every change to a value throw, so that an identical object means an unchanged one. It skips actor refs.
+ * @throws ChartError if a part can be neither frozen nor compared
  */
-export function deepFreeze(value: unknown, refuse: (kind: string) => never): void {
-  if (typeof value === 'function') refuse('a function');
+export function deepFreeze(value: unknown): void {
+  if (typeof value === 'function') refuseValue('a function');
   if (typeof value !== 'object' || value === null || deeplyFrozen.has(value)) return;
-  if (hasHiddenState(value)) refuse(`an instance of ${value.constructor.name}`);
+  if (!isPlain(value) && isActorRef(value)) return;
+  if (hasHiddenState(value)) refuseValue(`an instance of ${value.constructor.name}`);
   const isCollection = value instanceof Map || value instanceof Set;
   if (isCollection && Object.isExtensible(value)) {
     for (const method of ['add', 'set', 'delete', 'clear'])
       Object.defineProperty(value, method, { value: refuseChange });
   }
   Object.freeze(value);
-  for (const inner of isCollection ? value.values() : Object.values(value)) deepFreeze(inner, refuse);
+  for (const inner of isCollection ? value.values() : Object.values(value)) deepFreeze(inner);
   deeplyFrozen.add(value);
 }
 
 function hasHiddenState(value: object): boolean {
-  if (Array.isArray(value) || classOf(value) === Object.prototype) return false;
+  if (isPlain(value)) return false;
   if (ArrayBuffer.isView(value) || value instanceof Promise) return true;
   // Private fields are visible only in the source of a class.
   return String(value.constructor).includes('this.#');
+}
+
+function refuseValue(kind: string): never {
+  throw new ChartError(
+    `keeps ${kind} in its context, where changes cannot be tracked; use objects, arrays, maps and sets`,
+  );
 }
 
 function refuseChange(): never {

@@ -25,6 +25,9 @@ export function actionText(written: unknown): string {
       return `raise${sent}`;
     case 'xstate.emit':
       return `emit${sent}`;
+    case 'actorum.reply':
+      return `reply${sent}`;
+    case 'actorum.send':
     case 'xstate.sendTo':
       return `send${sent}${typeof to === 'string' ? ` to ${to.replace('#_', '')}` : ''}`;
     case 'xstate.spawnChild':

@@ -1,19 +1,11 @@
 /** The exhaustive check of scenarios and protocols. docs/testing.md explains the method. */
 
-export type { NodeDefinition, ProtocolInput, SendEvent } from '../../maelstrom/protocol/step.ts';
-export { always, type Claim, eventually, sometimes, type UnderWay } from '../scenario/properties.ts';
-export type {
-  ProtocolDefinition,
-  ProtocolOptions,
-  ProtocolWorkload,
-  RequestBody,
-  Snapshots as NodeSnapshots,
-} from '../scenario/protocol.ts';
 export type { ReplayOptions } from '../scenario/replay-history.ts';
 export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
 export type {
   Actors as ScenarioActors,
   Events as ScenarioEvents,
+  InFlight,
   Past,
   Property as ScenarioProperty,
   Role,
@@ -25,7 +17,6 @@ export type { Observed as ObservedActor, World as ScenarioWorld } from '../scena
 export { type CheckResult, check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
-export { type ProtocolBounds, protocol, type UserProtocol } from './protocol.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';

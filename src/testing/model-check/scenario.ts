@@ -116,7 +116,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
       ),
     isRepeatable: () => false,
     properties: scenario.properties.map(({ kind, name, holds }) => ({
-      kind,
+      kind: kind as Exclude<typeof kind, 'eventuallyAlways'>,
       name,
       holds: ({ actors }) => holds(...argumentsIn(scenario, actors[CLUSTER] as World, copy)),
     })),

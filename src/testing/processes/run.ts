@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
-import type { Cause } from '../../maelstrom/protocol/step.ts';
+import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
@@ -82,7 +82,7 @@ export class Run {
         options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
-      onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause)),
+      onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause & { readings: number[] })),
       onPeerMessage: (message) => this.leaders.watch(message),
       tracer: this.trace?.tracer ?? null,
     });

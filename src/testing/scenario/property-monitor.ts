@@ -1,15 +1,18 @@
-import { type Cause, isClient, type NodeState, stepNode } from '../../maelstrom/protocol/step.ts';
+import { withoutConsole } from '../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { type Cause, isClient, NodeActor } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, messageOf } from '../../util/format.ts';
 import type { Verdict } from '../workloads/workload.ts';
-import { evaluate, type ProtocolDefinition } from './protocol.ts';
+import { evaluate } from './protocol.ts';
 
 /** Checks the properties of a protocol after every step of one run. A node that is down keeps its last snapshot. */
 export class PropertyMonitor {
   /** The first violation of an `always` property. */
   violation: string | null = null;
   readonly #protocol: ProtocolDefinition;
-  readonly #nodes = new Map<string, NodeState>();
+  readonly #nodes = new Map<string, NodeActor>();
+  #names: readonly string[] = [];
   /** The `sometimes` and `eventually` properties that have not held yet. */
   #pending: ProtocolDefinition['properties'];
   /** The `eventually` properties that held at the start, and so check nothing. */
@@ -31,29 +34,36 @@ export class PropertyMonitor {
    * Repeats a step of a real process. A node reports each step before it sends the step's messages, so the snapshots
    * always form a consistent cut (Chandy and Lamport, "Distributed Snapshots", 1985).
    */
-  replay(node: string, cause: Cause): void {
+  replay(node: string, cause: Cause & { readings: number[] }): void {
     if (this.violation !== null) return;
-    const before = cause.type === 'start' ? null : (this.#nodes.get(node) as NodeState);
+    const actor =
+      cause.type === 'start'
+        ? new NodeActor(this.#protocol, { isStrict: true })
+        : (this.#nodes.get(node) as NodeActor);
     try {
-      this.observe(cause, stepNode(this.#protocol, before, cause, { isReplay: true }).state);
+      withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
+      this.observe(node, cause, actor);
     } catch (error) {
       this.violation = messageOf(error);
     }
   }
 
-  observe(cause: Cause, state: NodeState): void {
-    this.#nodes.set(state.id, state);
+  observe(node: string, cause: Cause, actor: NodeActor): void {
+    this.#nodes.set(node, actor);
+    if (cause.type === 'start') this.#names = cause.input.nodes;
     if (cause.type === 'message' && isClient(cause.src)) this.#requests += 1;
-    if (this.#nodes.size < state.nodes.length) return;
+    if (this.#nodes.size < this.#names.length) return;
     this.#checks += 1;
     const snapshots = Object.fromEntries(
-      state.nodes.map((id) => [id, (this.#nodes.get(id) as NodeState).snapshot]),
+      this.#names.map((id) => [id, (this.#nodes.get(id) as NodeActor).snapshot]),
     );
     if (this.#checks === 1)
-      this.#vacuous = this.#pending.filter((one) => one.kind === 'eventually' && evaluate(one, snapshots));
-    this.#pending = this.#pending.filter((one) => !evaluate(one, snapshots));
+      this.#vacuous = this.#pending.filter(
+        (one) => one.kind === 'eventually' && evaluate(one, snapshots, { down: [] }),
+      );
+    this.#pending = this.#pending.filter((one) => !evaluate(one, snapshots, { down: [] }));
     const broken = this.#protocol.properties.find(
-      (one) => one.kind === 'always' && !evaluate(one, snapshots),
+      (one) => one.kind === 'always' && !evaluate(one, snapshots, { down: [] }),
     );
     if (broken !== undefined) this.violation ??= `"${broken.name}" does not hold. ${this.#describeNodes()}`;
   }

@@ -1,74 +1,72 @@
-import type { AnyMachineSnapshot, AnyStateMachine, ContextFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import type { JsonEvent } from '../../../machines/operations.ts';
-import { MAELSTROM_WORKLOADS } from '../../../machines/workloads.ts';
-import type { NodeDefinition } from '../../maelstrom/protocol/step.ts';
-import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type {
+  ClusterStatus,
+  NodeSnapshots,
+  ProtocolDefinition,
+} from '../../maelstrom/protocol/definition.ts';
 import { messageOf } from '../../util/format.ts';
-import { inWords, oneOf, UsageError } from '../../util/usage.ts';
+import { UsageError } from '../../util/usage.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { outcomeBy } from '../workloads/maelstrom.ts';
 import type { Call, Workload } from '../workloads/workload.ts';
-import type { Claim } from './properties.ts';
+
+/** What `check`, `sim` and `test` have in common when they judge a user's protocol. */
+
+export type ProtocolProperty = ProtocolDefinition['properties'][number];
+
+export function isLiveness({ kind }: ProtocolProperty): boolean {
+  return kind === 'eventually' || kind === 'eventuallyAlways';
+}
 
 /**
- * The name of one of Maelstrom's workloads.
- * @useDeclaredType
+ * How long a run goes on after the faults have ended. A goal must be reached before the deadline, and that of
+ * `eventuallyAlways` must then hold for `stableMs`.
+ * @param longestDelayMs the longest delay of the timers that the nodes have used
  */
-export type ProtocolWorkload = (typeof MAELSTROM_WORKLOADS)[number];
-
-/** The options of `protocol`. */
-export type ProtocolOptions<M extends AnyStateMachine> = {
-  /** The chart that every node runs. It gets a `ProtocolInput` and each message's body with `src`, and emits `SendEvent`s. */
-  readonly node: M;
-  /** The Maelstrom workload whose clients and checker `test` and `sim` use. Optional with `requests` and `properties`. */
-  readonly workload?: ProtocolWorkload;
-  /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
-  readonly durable?: readonly (keyof ContextFrom<M> & string)[];
-  /** What clients send in `check`, and without a workload: each request once, in any order. */
-  readonly requests?: readonly (readonly [node: string, body: RequestBody<EventFromLogic<M>>])[];
-  /** Made by `always`, `sometimes` and `eventually`. Each gets the snapshots of all nodes by their names. */
-  readonly properties?: readonly Claim<{ readonly [node: string]: SnapshotFrom<M> }>[];
-};
-
-/** An event without the fields that a client adds. */
-export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id'> : never;
-
-export type Snapshots = { readonly [node: string]: AnyMachineSnapshot };
-
-/** The checked options of `protocol`, with their defaults. */
-export type ProtocolDefinition = NodeDefinition & {
-  readonly kind: 'protocol';
-  readonly workload: ProtocolWorkload | null;
-  readonly requests: readonly (readonly [node: string, body: JsonEvent])[];
-  readonly properties: readonly Claim<Snapshots>[];
-};
-
-const FIELDS = ['node', 'workload', 'durable', 'requests', 'properties'];
-
-/** @throws UsageError that names the wrong field */
-export function defineProtocol(options: object): ProtocolDefinition {
-  const { node, workload = null, durable = [], requests = [], properties = [] } = Object(options);
-  const refuse = (field: string, expected: string) => {
-    throw new UsageError(`"${field}" of protocol() is not valid`, `it takes ${expected}`);
+export function livenessHorizon(longestDelayMs: number) {
+  return {
+    deadlineMs: Math.max(60_000, 20 * longestDelayMs),
+    stableMs: Math.max(10_000, 3 * longestDelayMs),
   };
-  checkXStateVersion(node, 'node');
-  if (node?.root === undefined) refuse('node', 'an XState machine');
-  const unknown = Object.keys(options).find((name) => !FIELDS.includes(name));
-  if (unknown !== undefined)
-    throw new UsageError(`protocol() has no field "${unknown}"`, `it takes ${inWords(FIELDS, 'and')}`);
-  if (workload !== null) oneOf('"workload" of protocol()', workload, MAELSTROM_WORKLOADS);
-  if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
-    refuse('durable', "a list of context fields, such as ['ballot']");
-  if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))
-    refuse('requests', "a list of [node, body] pairs, such as [['n1', { type: 'read' }]]");
-  if (!Array.isArray(properties) || !properties.every((one) => one?.holds?.length <= 1))
-    refuse(
-      'properties',
-      "a list such as [always('a name', (nodes) => …)], whose functions have one parameter",
-    );
-  if (workload === null && properties.length === 0)
-    throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
-  return { kind: 'protocol', node, workload, durable, requests, properties };
+}
+
+/** The assumptions of a protocol, as each verdict repeats them. */
+export function describeAssumptions({
+  network,
+  failures,
+}: Pick<ProtocolDefinition, 'network' | 'failures'>): string {
+  const links = [
+    network.lossy ? 'lossy' : 'not lossy',
+    network.duplicating ? 'duplicating' : 'not duplicating',
+    network.ordered ? 'ordered' : 'not ordered',
+  ];
+  return `the network is ${links.join(', ')}; failures are ${failures}`;
+}
+
+/**
+ * Lists the states and messages of a chart and its children that no run has reached.
+ * @param reached as `NodeActor` collects it
+ */
+export function listUnreached(node: AnyStateMachine, reached: ReadonlySet<AnyStateNode | string>): string[] {
+  const descendants = (state: AnyStateNode): AnyStateNode[] =>
+    Object.values(state.states).flatMap((child) => [child, ...descendants(child)]);
+  // XState does not report the transitions that a machine takes at its start.
+  const isTransient = ({ type, always }: AnyStateNode) =>
+    type === 'history' || always?.some(({ guard }) => !guard);
+  const machines = new Set([node]);
+  const unreached: string[] = [];
+  for (const machine of machines) {
+    const all = descendants(machine.root);
+    const invoked = [machine.root, ...all].flatMap(({ config }) => config.invoke ?? []).map(({ src }) => src);
+    for (const logic of [...Object.values(machine.implementations.actors), ...invoked])
+      if ('root' in Object(logic)) machines.add(logic as AnyStateMachine);
+    const owner = machine === node ? '' : ` of ${machine.id}`;
+    for (const state of all.filter((one) => !reached.has(one) && !isTransient(one)))
+      unreached.push(`the state "${state.path.join('.')}"${owner}`);
+    for (const type of machine.events.filter((one) => !reached.has(one) && !/^xstate\.|\*/.test(one)))
+      unreached.push(`the message "${type}"`);
+  }
+  return [...new Set(unreached)];
 }
 
 /** The default size of a cluster in `sim` and `check`: three nodes, or as many as the requests name. */
@@ -87,9 +85,13 @@ export function checkReceivers({ requests }: ProtocolDefinition, nodes: readonly
 }
 
 /** @throws UsageError if the property throws */
-export function evaluate({ name, holds }: Claim<Snapshots>, nodes: Snapshots): boolean {
+export function evaluate(
+  { name, holds }: ProtocolProperty,
+  nodes: NodeSnapshots,
+  status: ClusterStatus,
+): boolean {
   try {
-    return Boolean(holds(nodes, []));
+    return Boolean(holds(nodes, status));
   } catch (error) {
     throw new UsageError(
       `the property "${name}" throws: ${messageOf(error)}`,

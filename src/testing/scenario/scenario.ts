@@ -2,11 +2,11 @@ import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, Snap
 import { ActorTypes, listMachines, listStates } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
+import type { Claim } from '../../maelstrom/protocol/properties.ts';
 import { type Exported, isNamed } from '../../runtime/introspection/machines.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { LAST_BUILD } from '../faults/deploy.ts';
 import { createSimulatedEnvironment } from './environment.ts';
-import type { Claim } from './properties.ts';
 
 /**
  * An actor in a scenario: a machine, optionally with an input and with a fixed id that other machines refer to.
@@ -41,7 +41,10 @@ export type Actors<A> = {
     Past<EmittedFrom<RoleMachine<A[Name]>>['type']>;
 };
 
-export type Property<A = Roles> = Claim<Actors<A>>;
+export type Property<A = Roles> = Claim<Actors<A>, readonly InFlight[]>;
+
+/** An event between two actors, which are identified by their names in the scenario. */
+export type InFlight = { readonly from: string; readonly to: string; readonly event: AnyEventObject };
 
 export type ScenarioOptions<A extends Roles = Roles> = {
   /** The actors, by names of your choice. Their types are the ids of their machines. */
@@ -105,6 +108,8 @@ export class Scenario {
     this.#options = options;
     this.guess = guess;
     this.properties = options.properties ?? [];
+    if (this.properties.some(({ kind }) => kind === 'eventuallyAlways'))
+      throw new UsageError('a scenario cannot have an eventuallyAlways property', 'use eventually');
     this.maxEvents = options.maxEvents ?? 6;
     if (!Number.isInteger(this.maxEvents) || this.maxEvents < 1) {
       throw new UsageError(

@@ -7,7 +7,7 @@ import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
-import type { UnderWay } from './properties.ts';
+import type { InFlight } from './scenario.ts';
 import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
 
 /** The actors of a scenario as properties see them. The checker of histories and the search share this. */
@@ -130,7 +130,7 @@ export function argumentsIn(
   scenario: Scenario,
   world: World,
   { names }: Copy,
-): [Actors<Roles>, readonly UnderWay[]] {
+): [Actors<Roles>, readonly InFlight[]] {
   const actors = [...names].map(([role, name]) => {
     const { row, visited, emitted } = world.actors[name] ?? firstStateOf(scenario, name);
     const past: Past = {

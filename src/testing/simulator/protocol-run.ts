@@ -1,9 +1,10 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { type ProtocolHooks, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
 import { encode } from '../../protocol/codec.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { PropertyMonitor } from '../scenario/property-monitor.ts';
-import { type ProtocolDefinition, workloadOf } from '../scenario/protocol.ts';
+import { workloadOf } from '../scenario/protocol.ts';
 import { replyProblem } from '../workloads/replies.ts';
 import { createServices } from '../workloads/services.ts';
 import type { Verdict } from '../workloads/workload.ts';
@@ -29,9 +30,12 @@ export class ProtocolRun extends SimulatedRun<object> {
     records: TraceSink | null = null,
   ) {
     const monitor = new PropertyMonitor(protocol);
-    const hooks: ProtocolHooks = {
-      onStep(cause, state) {
-        monitor.observe(cause, state);
+    const host: ProtocolHost = {
+      isStrict: true,
+      isVirtual: true,
+      drawSeed: () => this.prng.seed(),
+      onStep(id, cause, _step, actor) {
+        monitor.observe(id, cause, actor);
         if (monitor.violation !== null) throw new RunFailure(monitor.violation);
       },
       onError(error) {
@@ -40,7 +44,7 @@ export class ProtocolRun extends SimulatedRun<object> {
     };
     super(options, observe, records, {
       workload: workloadOf(protocol),
-      createCore: (...parts) => new ProtocolReplica(protocol, hooks, parts),
+      createCore: (...parts) => new ProtocolReplica(protocol, host, parts),
     });
     this.#monitor = monitor;
     for (const [name, serve] of createServices(this.prng.fork())) {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { MAELSTROM_WORKLOADS } from '../../../machines/workloads.ts';
+import { WORKLOADS } from '../../../machines/workloads.ts';
 import { chartsCommand } from '../../../src/cli/charts.ts';
 import { checkCommand } from '../../../src/cli/check.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
@@ -62,7 +62,11 @@ describe.each([
   });
 });
 
-describe.each(SOAK ? MAELSTROM_WORKLOADS : ['broadcast', 'txn-list-append'])('%s', (name) => {
+describe.each(
+  SOAK
+    ? WORKLOADS.filter((name) => name !== 'ryw-kv' && name !== 'lww-kv')
+    : ['broadcast', 'txn-list-append'],
+)('%s', (name) => {
   const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
   const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
   const buggy = save(`${name}-bug.mjs`, source, { WORKLOAD: name, BUG: '1' });

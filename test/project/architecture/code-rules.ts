@@ -46,8 +46,7 @@ export const CODE_RULES: readonly CodeRule[] = [
         'stock XState runs the session chart, so that pages need not load the stepper',
       'src/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
-      'src/maelstrom/protocol/step.ts':
-        'it steps the protocols of users, which have delays and plain actions',
+      'src/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/testing/paths/model.ts':
         'it also steps machines that wait for actors and delays, which the stepper would start',
@@ -91,7 +90,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'return the text, or take a writer: only a command writes to stdout',
     except: {
       'src/cli/': 'it has the commands',
-      'src/maelstrom/protocol/step.ts': "it sends the output of XState's log() to stderr",
+      'src/maelstrom/protocol/node-actor.ts': "it sends the output of XState's log() to stderr",
     },
   },
   {

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, sendTo } from 'xstate';
+import { eventually, sometimes } from '../../../src/maelstrom/protocol/properties.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { formatTrace, inParts } from '../../../src/testing/model-check/counterexample.ts';
 import { searchForever } from '../../../src/testing/model-check/liveness.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
 import { scenario } from '../../../src/testing/model-check/scenario.ts';
-import { eventually, sometimes } from '../../../src/testing/scenario/properties.ts';
 
 const receiver = createMachine({ id: 'receiver', initial: 'a', states: { a: { on: { X: 'b' } }, b: {} } });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
 import { order } from '../../../examples/order/order.ts';
-import { always, check, eventually, replay, scenario } from '../../../src/testing/model-check/index.ts';
+import { always, check, eventually, replay, scenario } from '../../../src/testing/index.ts';
 import { modelOf } from '../../../src/testing/model-check/scenario.ts';
 import { guessScenario } from '../../../src/testing/scenario/guess.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';

@@ -1,0 +1,137 @@
+import {
+  type ActionFunction,
+  type ActorLogic,
+  type AnyEventObject,
+  type EventObject,
+  enqueueActions,
+  type MachineContext,
+  type ParameterizedObject,
+  type Snapshot,
+} from 'xstate';
+import type { ReplyTo, SendEvent, Sender } from './messages.ts';
+
+/** A value, or a function that computes it from the arguments of an action. */
+export type Computed<Value, Context, Event, Params> =
+  | Value
+  | ((args: { context: Context; event: Event }, params: Params) => Value);
+
+/** The name of a node, a client or a service, or a list of names. */
+export type Destination = string | readonly string[];
+
+/** @inline */
+type AnyParams = ParameterizedObject['params'] | undefined;
+
+function compute<Value>(value: unknown, args: object, params: unknown): Value {
+  return typeof value === 'function' ? value(args, params) : (value as Value);
+}
+
+/**
+ * An action that sends a message. Inside `enqueueActions`, write `enqueue(send(dest, body))`.
+ *
+ * @param body JSON with a `type`
+ * @example
+ * entry: send(({ context }) => context.peers, { type: 'prepare' })
+ */
+export function send<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+  Emitted extends EventObject,
+>(
+  dest: Computed<Destination, Context, Current, Params>,
+  body: Computed<
+    NoInfer<Emitted extends SendEvent<infer Body> ? Body : AnyEventObject>,
+    Context,
+    Current,
+    Params
+  >,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
+export function send(dest: unknown, body: unknown): unknown {
+  const action = enqueueActions((args, params) => {
+    const computed = compute(body, args, params);
+    for (const name of [compute<Destination>(dest, args, params)].flat())
+      args.enqueue.emit({ type: 'send', dest: name, body: computed } as SendEvent);
+  });
+  // Diagrams take their label from these fields.
+  return Object.assign(action, { type: 'actorum.send', event: body });
+}
+
+/**
+ * An action that replies to the current message: it sends the body to `src`, with `msg_id` as `in_reply_to`.
+ *
+ * @example
+ * read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.sum })) }
+ */
+export function reply<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+>(
+  body: Computed<NoInfer<ReplyTo<Current>>, Context, Current, Params>,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
+/**
+ * An action that replies to an earlier request. If that is null, it does nothing.
+ *
+ * @example
+ * entry: reply(({ context }) => context.request, { type: 'write_ok' })
+ */
+export function reply<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+  Request extends Sender,
+>(
+  request: Computed<Request | null, Context, Current, Params>,
+  body: Computed<NoInfer<ReplyTo<Request>>, Context, Current, Params>,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
+export function reply(...given: unknown[]): unknown {
+  const body = given.at(-1);
+  const action = enqueueActions((args, params) => {
+    const request = compute<Sender | null>(given.length === 1 ? args.event : given[0], args, params);
+    if (request === null) return;
+    if (request?.src === undefined) {
+      throw new TypeError(
+        'reply() needs a message with "src"; keep the request in the context, and write reply(({ context }) => context.request, body)',
+      );
+    }
+    const fields = compute<object>(body, args, params);
+    args.enqueue.emit({
+      type: 'send',
+      dest: request.src,
+      body: { ...fields, in_reply_to: request.msg_id },
+    } as SendEvent<object>);
+  });
+  return Object.assign(action, { type: 'actorum.reply', event: body });
+}
+
+/** The input of `rpc`: a node or a service, and the request without `msg_id`. */
+export type Call = { readonly dest: string; readonly body: AnyEventObject };
+
+/**
+ * Actor logic for one request to a node or a service. Its output is the body of the reply, and an `error` body is its
+ * error. It neither retries nor times out: leave the state with `after`.
+ *
+ * @example
+ * reading: {
+ *   invoke: { src: rpc, input: { dest: 'lin-kv', body: { type: 'read', key: 'x' } }, onDone: 'found', onError: 'missing' },
+ *   after: { 500: { target: 'reading', reenter: true } },
+ * }
+ */
+export const rpc: ActorLogic<Snapshot<AnyEventObject> & { input: Call }, AnyEventObject, Call> & {
+  readonly id: 'rpc';
+} = {
+  id: 'rpc',
+  getInitialSnapshot: (_scope, input) => ({ status: 'active', output: undefined, error: undefined, input }),
+  getPersistedSnapshot: (snapshot) => snapshot,
+  start: ({ input }, { emit }) => emit({ ...input, type: 'actorum.call' }),
+  transition(snapshot, { type, body }) {
+    const ended = { input: snapshot.input, output: undefined, error: undefined };
+    if (type === 'xstate.stop') return { ...ended, status: 'stopped' };
+    if (type !== 'actorum.reply') return snapshot;
+    if (body.type === 'error') return { ...ended, status: 'error', error: body };
+    return { ...ended, status: 'done', output: body };
+  },
+};

@@ -1,0 +1,126 @@
+import type { AnyEventObject, EventObject, MachineContext } from 'xstate';
+import type { Json } from '../../../machines/json.ts';
+
+/**
+ * The input of a protocol's chart.
+ * @typeParam Context the chart's context
+ */
+export type ProtocolInput<Context = { readonly [field: string]: Json }> = {
+  /** The name of this node. */
+  readonly id: string;
+  /** The names of all nodes, including this one, in the same order at every node. */
+  readonly nodes: readonly string[];
+  /** The durable fields as they were before a crash. Empty at the first start. */
+  readonly stored: Partial<Context>;
+};
+
+/** The event that `send` and `reply` emit. `dest` is a node, a client or one of Maelstrom's services. */
+export type SendEvent<Body = AnyEventObject> = {
+  readonly type: 'send';
+  readonly dest: string;
+  readonly body: Body;
+};
+
+/** The sender of a message, and the id that a reply refers to. */
+export type Sender = { src: string; msg_id?: number };
+
+/** A failure, with one of Maelstrom's codes. After 0 and 13, the operation may still take effect. */
+export type ErrorReply = { type: 'error'; code: number; text?: string };
+
+/** A request with these fields, whose reply has the type `TYPE_ok` and the fields of `Reply`. */
+export type RequestEvent<Type extends string, Fields = object, Reply = object> = Fields & {
+  type: Type;
+  src: string;
+  msg_id: number;
+  /** Exists only as a type, for `reply`. */
+  '~reply'?: ({ type: `${Type}_ok` } & Reply) | ErrorReply;
+};
+
+/** The replies that fit a request. If its type does not declare them, any body does. */
+export type ReplyTo<Event> = Event extends unknown
+  ? '~reply' extends keyof Event
+    ? NonNullable<Event['~reply']>
+    : AnyEventObject
+  : never;
+
+/** A micro-operation of `txn-list-append`. The value of a read is null in the request. */
+export type ListOperation =
+  | [f: 'r', key: number, value: readonly number[] | null]
+  | [f: 'append', key: number, value: number];
+
+/** A micro-operation of `txn-rw-register`. The value of a read is null in the request. */
+export type RegisterOperation =
+  | [f: 'r', key: number, value: number | null]
+  | [f: 'w', key: number, value: number];
+
+/** The requests of `lin-kv`. `Extra` has further fields of each reply. */
+export type RegisterRequest<Extra = object> =
+  | RequestEvent<'read', { key: number }, { value: number | null } & Extra>
+  | RequestEvent<'write', { key: number; value: number }, Extra>
+  | RequestEvent<'cas', { key: number; from: number; to: number }, Extra>;
+
+/** What the clients of each workload send, and which replies they expect. See docs/workloads.md. */
+export type Requests = {
+  echo: RequestEvent<'echo', { echo: string }, { echo: string }>;
+  'unique-ids': RequestEvent<'generate', object, { id: Json }>;
+  broadcast:
+    | RequestEvent<'topology', { topology: Record<string, string[]> }>
+    | RequestEvent<'broadcast', { message: number }>
+    | RequestEvent<'read', object, { messages: readonly number[] }>;
+  'g-set':
+    | RequestEvent<'add', { element: number }>
+    | RequestEvent<'read', object, { value: readonly number[] }>;
+  'g-counter': RequestEvent<'add', { delta: number }> | RequestEvent<'read', object, { value: number }>;
+  'pn-counter': Requests['g-counter'];
+  kafka:
+    | RequestEvent<'send', { key: string; msg: number }, { offset: number }>
+    | RequestEvent<
+        'poll',
+        { offsets: Record<string, number> },
+        { msgs: Record<string, [offset: number, msg: number][]> }
+      >
+    | RequestEvent<'commit_offsets', { offsets: Record<string, number> }>
+    | RequestEvent<'list_committed_offsets', { keys: string[] }, { offsets: Record<string, number> }>;
+  'txn-list-append': RequestEvent<'txn', { txn: ListOperation[] }, { txn: ListOperation[] }>;
+  'txn-rw-register': RequestEvent<'txn', { txn: RegisterOperation[] }, { txn: RegisterOperation[] }>;
+  'txn-read-committed': Requests['txn-rw-register'];
+  'lin-kv': RegisterRequest;
+  'ryw-kv':
+    | RegisterRequest<{ commit_index: number }>
+    | RequestEvent<
+        'ryw_read',
+        { key: number; last_write_index?: number; prefer_follower?: boolean },
+        { value: number | null; served_by: string } & (
+          | { follower_applied_index: number; waited_ms: number }
+          | { commit_index: number; reason: 'leader_preferred' | 'follower_behind_redirected_to_leader' }
+        )
+      >;
+  'lww-kv':
+    | RequestEvent<'write', { key: string; value: number }, { ts: number }>
+    | RequestEvent<'kv_read', { key: string }, { key: string; value: number; ts: number }>
+    | RequestEvent<'kv_delete', { key: string }, { ts: number }>;
+};
+
+/**
+ * Returns the `types` for XState's `setup`.
+ *
+ * @typeParam Workload the name of the workload whose requests the node gets, or `never`
+ * @typeParam Context the chart's context
+ * @typeParam Message the bodies that nodes send to each other. They arrive with `src`
+ * @typeParam Internal events that do not come from the network, such as those of `raise` and `sendParent`
+ * @example
+ * setup({ types: nodeTypes<'broadcast', { seen: number[] }, { type: 'gossip'; message: number }>() })
+ */
+export function nodeTypes<
+  Workload extends keyof Requests,
+  Context extends MachineContext = MachineContext,
+  Message extends EventObject = never,
+  Internal extends EventObject = never,
+>() {
+  return {} as {
+    context: Context;
+    input: ProtocolInput<Context>;
+    events: Requests[Workload] | (Message & Sender) | Internal;
+    emitted: SendEvent<Message>;
+  };
+}

@@ -1,0 +1,41 @@
+/**
+ * A property of a protocol or a scenario, made by `always`, `sometimes`, `eventually` or `eventuallyAlways`.
+ * @typeParam T the snapshots of the nodes or actors, by their names
+ * @typeParam Extra `{ down }` in a protocol, and the events in flight in a scenario
+ */
+export type Claim<T, Extra> = {
+  /** An alias of `holds`, which lets TypeScript infer the types from the place where the property is used. */
+  (snapshots: T, extra: Extra): boolean;
+  readonly kind: 'always' | 'sometimes' | 'eventually' | 'eventuallyAlways';
+  readonly name: string;
+  readonly holds: (snapshots: T, extra: Extra) => boolean;
+};
+
+function claim<T, E>(kind: Claim<T, E>['kind'], name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+  return Object.assign(Object.defineProperty(holds.bind(null), 'name', { value: name }), { kind, holds });
+}
+
+/** Holds in every reachable state. */
+export function always<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+  return claim('always', name, holds);
+}
+
+/** Holds in at least one state. Guards against a check that explores nothing. */
+export function sometimes<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+  return claim('sometimes', name, holds);
+}
+
+/**
+ * In a protocol: after any history of faults, it holds at some moment once messages arrive promptly and timers fire when
+ * they are due (Dwork, Lynch and Stockmeyer, "Consensus in the Presence of Partial Synchrony", 1988).
+ *
+ * In a scenario: it holds at some moment of every run in which all events arrive and all timers fire.
+ */
+export function eventually<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+  return claim('eventually', name, holds);
+}
+
+/** Like `eventually`, but it must also stay true, as convergence requires. Only for protocols. */
+export function eventuallyAlways<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+  return claim('eventuallyAlways', name, holds);
+}
