@@ -73,7 +73,6 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 /** The sources of the modules in dist/, by their names. Each export of package.json is one. */
 const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
-  'check-worker': 'src/testing/model-check/worker.ts',
   executor: 'src/server/executor/main.ts',
   'liveness-thread': 'src/transport/liveness-thread.ts',
   'run-typescript': 'src/testing/processes/run-typescript.ts',

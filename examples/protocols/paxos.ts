@@ -1,4 +1,4 @@
-import { type ProtocolInput, protocol, type SendEvent } from 'actorum/testing';
+import { type ProtocolInput, protocol, type SendEvent } from 'actorum/protocol';
 import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
 
 /**

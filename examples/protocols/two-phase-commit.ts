@@ -1,4 +1,11 @@
-import { always, eventually, type ProtocolInput, protocol, type SendEvent, sometimes } from 'actorum/testing';
+import {
+  always,
+  eventually,
+  type ProtocolInput,
+  protocol,
+  type SendEvent,
+  sometimes,
+} from 'actorum/protocol';
 import { assign, emit, enqueueActions, setup } from 'xstate';
 
 /**

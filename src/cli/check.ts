@@ -1,24 +1,26 @@
 import { writeFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
-import { dirname, relative, resolve, sep } from 'node:path';
+import { dirname, relative, sep } from 'node:path';
 import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
 import { isPath } from '../host/load-module.ts';
+import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { isProtocol } from '../maelstrom/protocol/load.ts';
 import { type CheckResult, check } from '../testing/model-check/check.ts';
-import { inParts, testOf } from '../testing/model-check/counterexample.ts';
+import { inParts, type TestSubject, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
-import type { UserProtocol } from '../testing/model-check/protocol.ts';
+import { ProtocolCheck } from '../testing/model-check/protocol/check.ts';
+import { recordTrace } from '../testing/model-check/protocol/counterexample.ts';
+import { formatResult, summarize } from '../testing/model-check/protocol/report.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/protocols/index.ts';
 import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
 import type { Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { modelOf } from '../testing/model-check/scenario.ts';
-import { type Recipe, threadsFor } from '../testing/model-check/threads.ts';
 import { guessNote, loadUnderTest, scenarioIn } from '../testing/scenario/load.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { command, helpList, integer, parse } from './command.ts';
+import { inspectOption, openObservers, readObservers, type Watched } from './observers.ts';
 import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
@@ -27,14 +29,17 @@ const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)
 
 /** The bounds of a user's protocol. */
 const OWN_LIMITS = new Map([
-  ['nodes', { min: 1, max: 9, help: 'number of nodes (default: 3)' }],
+  ['nodes', { min: 1, max: 25, help: 'number of nodes (default: 3)' }],
   ['crashes', { min: 0, max: 9, help: 'crashes that keep only the durable fields (default: 0)' }],
-  ['timeouts', { min: 0, max: 99, help: 'timers that fire at each node (default: no limit)' }],
+  [
+    'timeouts',
+    { min: 0, max: 99, help: 'timers that fire at each node before the faults end (default: no limit)' },
+  ],
 ]);
 
 const CHECK = command(
   'check',
-  `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints the shortest counterexample.
+  `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints a counterexample.
 
 The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). Actorum's protocols are listed below, with options that bound the search. Without these options, raft and ownership run several searches, each from a situation in which a rule matters. A property that no search could have violated is reported as "not exercised".`,
 )
@@ -43,7 +48,9 @@ The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write
   .option('--actors <file>', 'alternative way to pass the file')
   .option('--max-states <n>', 'stop after exploring this many states', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
-  .option('--jobs <n>', 'number of search threads (default: one per core)', integer(1, 1024))
+  // Scripts may pass the same --jobs to sim and to check. A search uses one thread.
+  .addOption(new Option('--jobs <n>').hideHelp())
+  .addOption(inspectOption("show a protocol's counterexample"))
   .option('--test <file>', 'write the counterexample as a Vitest test')
   .option('--json', 'print the result as JSON only');
 for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
@@ -71,8 +78,7 @@ Examples:
 Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete search or invalid usage.`,
 );
 
-/** More threads would mostly repeat each other's work. */
-const MAX_JOBS = 8;
+const EXIT_CODES = { holds: 0, violated: 1, unknown: 2 };
 /** Without another limit. They take about 1.5 GB. */
 const MAX_STATES = 50_000_000;
 
@@ -81,9 +87,8 @@ const MAX_STATES_OF_PART = 2_000_000;
 
 /** One search, with the code that makes its model in a test. */
 type Search = Omit<FinishedSearch, 'result'> & {
-  readonly recipe: Recipe | null;
   /** The code for a test in this file. */
-  readonly code: (test: string) => Parameters<typeof testOf>[1];
+  readonly code: (test: string) => TestSubject;
 };
 
 /** A protocol or a scenario. Its searches have one result. */
@@ -92,7 +97,7 @@ type Subject = { readonly name: string; readonly searches: readonly Search[] };
 type RunOptions = {
   readonly seconds?: number;
   readonly maxStates?: number;
-  readonly jobs?: number;
+  readonly test?: string;
   readonly json?: true;
 };
 
@@ -117,8 +122,13 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       .filter((option) => LIMITS.includes(option.name()) && option.attributeName() in given)
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
-  const subjects = isPath(name)
-    ? await subjectsIn(name, bounds)
+  const loaded = isPath(name) ? await loadUnderTest(name) : null;
+  const watched = readObservers(given);
+  if (isProtocol(loaded?.default)) return checkProtocol(name, loaded.default, bounds, { ...given, watched });
+  if (watched !== null)
+    throw new UsageError('--inspect needs a file that exports a protocol', 'leave it out');
+  const subjects = loaded
+    ? subjectsIn(name, loaded, bounds)
     : [{ name, searches: listSearches(name, known, bounds) }];
   const print = (text: string) => given.json || process.stdout.write(text);
   const all: FinishedSearch[] = [];
@@ -128,55 +138,60 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     if (all.length > 0) print('\n');
     print(formatReport(subject.name, finished, (monotonicMs() - began) / 1000));
     all.push(...finished);
-    const { result, code } = findDecisive(finished);
+    const { result, model, code } = findDecisive(finished);
     if (result.verdict !== 'violated') continue;
-    const { test } = given;
-    if (test !== undefined) {
-      writing('--test', test, () => writeFileSync(test, testOf(result, code(test))));
-      print(`Wrote a test. Run it with: npx vitest run ${test}\n`);
-    } else if (result.violation?.trace.length) print('--test FILE saves these steps as a test.\n');
+    offerTest(toJson(result, model), code, given);
     break;
   }
   const [model, total] = inParts(findDecisive(all).model, combine(all));
   if (given.json) process.stdout.write(`${jsonText(toJson(total, model))}\n`);
-  return { holds: 0, violated: 1, unknown: 2 }[total.verdict];
+  return EXIT_CODES[total.verdict];
 }
 
 /** Runs the searches until one finds a counterexample. They share the limits on time and states. */
 function runSearches({ name, searches }: Subject, options: RunOptions): readonly (Search & FinishedSearch)[] {
-  const { seconds = Number.POSITIVE_INFINITY, jobs = Math.min(availableParallelism(), MAX_JOBS) } = options;
+  const { seconds = Number.POSITIVE_INFINITY } = options;
   const deadlineMs = monotonicMs() + seconds * 1000;
   const isDivided = searches.length > 1;
   const finished: (Search & FinishedSearch)[] = [];
   const progress = new Progress();
   let statesLeft = options.maxStates ?? MAX_STATES;
   for (const search of searches) {
-    const began = monotonicMs();
-    if (began >= deadlineMs && finished.length > 0) statesLeft = 0;
+    if (monotonicMs() >= deadlineMs && finished.length > 0) statesLeft = 0;
     const maxStates =
       isDivided && options.maxStates === undefined ? Math.min(statesLeft, MAX_STATES_OF_PART) : statesLeft;
     const label = isDivided ? `${name}, search ${finished.length + 1} of ${searches.length}` : name;
-    const threads = threadsFor(search.recipe, jobs, maxStates);
-    try {
-      const result = check(search.model, {
-        barrier: threads.barrier,
-        maxStates,
-        onProgress: (soFar) => {
-          if (!options.json)
-            progress.show(() => `${label}: ${progressText(soFar, (monotonicMs() - began) / 1000)}`);
-          return monotonicMs() >= deadlineMs;
-        },
-      });
-      finished.push({ ...search, result });
-      statesLeft = Math.max(0, statesLeft - result.states);
-      if (result.violation !== null) break;
-    } finally {
-      // Otherwise, they would wait for this one after an error.
-      threads.end();
-    }
+    const result = check(search.model, {
+      maxStates,
+      onProgress: followProgress(progress, label, deadlineMs, options),
+    });
+    finished.push({ ...search, result });
+    statesLeft = Math.max(0, statesLeft - result.states);
+    if (result.violation !== null) break;
   }
   progress.end();
   return finished;
+}
+
+/** Returns the `onProgress` of a search that begins now. */
+function followProgress(progress: Progress, label: string, deadlineMs: number, { json }: RunOptions) {
+  const beganMs = monotonicMs();
+  return (soFar: SearchProgress) => {
+    if (!json) progress.show(() => `${label}: ${progressText(soFar, (monotonicMs() - beganMs) / 1000)}`);
+    return monotonicMs() >= deadlineMs;
+  };
+}
+
+/** Writes a violation as a test if `--test` asks for that, and otherwise mentions the option. */
+function offerTest(
+  result: Parameters<typeof testOf>[0],
+  code: Search['code'],
+  { test, json }: RunOptions,
+): void {
+  if (test !== undefined) writing('--test', test, () => writeFileSync(test, testOf(result, code(test))));
+  if (json) return;
+  if (test !== undefined) process.stdout.write(`Wrote a test. Run it with: npx vitest run ${test}\n`);
+  else if (result.trace.length > 0) process.stdout.write('--test FILE saves these steps as a test.\n');
 }
 
 function listSearches(
@@ -208,16 +223,14 @@ function listSearches(
     return [
       {
         model: protocol.modelOf(limits),
-        recipe: { protocol: name, limits },
         bounds: formatLimits(limits),
         code,
       },
     ];
   }
-  return protocol.searches.map((search, index) => ({
+  return protocol.searches.map((search) => ({
     title: search.name,
     model: search.createModel(),
-    recipe: { protocol: name, search: index },
     bounds: formatLimits(search.limits),
     code: codeOf(`searches.find(({ name }) => name === '${search.name}')!.createModel()`),
   }));
@@ -230,34 +243,60 @@ function refuseOtherLimits(subject: string, given: ReadonlyMap<string, string>, 
   throw new UsageError(`${subject} has no --${wrong}`, `it takes ${inWords(possible)}`);
 }
 
-function createProtocolSearch(
+/** Checks a user's protocol. Resolves with the exit code. */
+async function checkProtocol(
   path: string,
-  protocol: UserProtocol,
+  protocol: ProtocolDefinition,
   given: ReadonlyMap<string, string>,
-): Search {
+  options: RunOptions & { readonly watched: Watched | null },
+): Promise<number> {
   refuseOtherLimits(path, given, [...OWN_LIMITS.keys()]);
   const bounds: { [limit: string]: number } = {};
   for (const [limit, range] of OWN_LIMITS) {
     const text = given.get(limit);
     if (text !== undefined) bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
   }
-  const model = protocol.model(bounds);
-  return {
-    model,
-    recipe: null,
-    bounds: model.bounds ?? '',
-    code: (test) => ({
-      imports: [],
-      from: `import protocol from '${pathFrom(test, path)}';`,
-      model: `protocol.model(${JSON.stringify(bounds)})`,
-    }),
-  };
+  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES, json, watched } = options;
+  const beganMs = monotonicMs();
+  const progress = new Progress();
+  const onProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
+  const search = new ProtocolCheck(protocol, { ...bounds, maxStates, onProgress });
+  const conclusion = search.run();
+  progress.end();
+  const result = summarize(search, conclusion);
+  const text = formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000);
+  process.stdout.write(json ? `${jsonText(result)}\n` : `${path}: ${text}\n`);
+  const code = (test: string) => ({
+    imports: [],
+    from: `import protocol from '${pathFrom(test, path)}';`,
+    model: 'protocol',
+    options: bounds,
+  });
+  if (result.verdict === 'violated') offerTest(result, code, options);
+  if (watched !== null && conclusion.type === 'counterexample') {
+    const command = [
+      'npx actorum check',
+      path,
+      ...[...given].map(([limit, value]) => `--${limit} ${value}`),
+    ].join(' ');
+    const { nodes } = search.reactions.cluster;
+    const observers = await openObservers(
+      watched,
+      { ran: 'sim', command, seed: 0, nodes, time: 'virtual' },
+      warn,
+    );
+    recordTrace(search.model, conclusion.counterexample, text.slice(0, text.indexOf('\n')), observers.sink);
+    await observers.linger(process);
+    await observers.close();
+  } else if (watched !== null) warn('there is no counterexample to inspect');
+  return EXIT_CODES[result.verdict];
 }
 
-async function subjectsIn(path: string, bounds: ReadonlyMap<string, string>): Promise<readonly Subject[]> {
-  const loaded = await loadUnderTest(path);
-  if (isProtocol<UserProtocol>(loaded.default))
-    return [{ name: path, searches: [createProtocolSearch(path, loaded.default, bounds)] }];
+function subjectsIn(
+  path: string,
+  loaded: Readonly<Record<string, unknown>>,
+  bounds: ReadonlyMap<string, string>,
+): readonly Subject[] {
   const [limit] = bounds.keys();
   if (limit !== undefined) {
     throw new UsageError(`--${limit} applies only to protocols`, `leave it out; ${path} sets its own limits`);
@@ -277,7 +316,7 @@ async function subjectsIn(path: string, bounds: ReadonlyMap<string, string>): Pr
     return [
       {
         name: path,
-        searches: [{ model, recipe: { guessed: resolve(path) }, bounds: model.bounds ?? '', code }],
+        searches: [{ model, bounds: model.bounds ?? '', code }],
       },
     ];
   }
@@ -286,7 +325,6 @@ async function subjectsIn(path: string, bounds: ReadonlyMap<string, string>): Pr
     searches: [
       {
         model: model as Model,
-        recipe: { module: resolve(path), name },
         bounds: (model as Model).bounds ?? '',
         code: (test) => ({
           imports: [],
@@ -328,9 +366,8 @@ function formatLimits(limits: ProtocolSearch['limits']): string {
 }
 
 /** The result as docs/test-your-actors.md describes it. */
-function toJson(result: CheckResult, { prelude = [], listGaps }: Model): object {
-  const { verdict, states, depth, complete, property, violation, cycle } = result;
-  const unexercised = [...result.unexercised, ...(listGaps?.() ?? [])];
+function toJson(result: CheckResult, { prelude = [] }: Model) {
+  const { verdict, states, depth, complete, property, violation, cycle, unexercised } = result;
   const trace = (violation?.trace ?? []).map(({ actor, event }) => ({ actor, event }));
   const repeats = cycle === null ? {} : { cycle: cycle.map(({ actor, event }) => ({ actor, event })) };
   return {

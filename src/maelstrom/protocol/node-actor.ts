@@ -77,7 +77,7 @@ export function isClient(name: string): boolean {
 }
 
 export class NodeActor {
-  /** The running actors, by their paths. */
+  /** The root and its running descendants, by their paths. */
   readonly actors = new Map<string, AnyActorRef>();
   /** The running timers, by their names. */
   readonly timers = new Map<string, Timer>();
@@ -284,7 +284,7 @@ export class NodeActor {
     this.#endTransition(actor, actor.getSnapshot());
     for (const name of member.timers) this.#clearTimer(name);
     if (member.call !== null) this.calls.delete(member.call);
-    this.actors.delete(member.path);
+    if (member.path !== ROOT) this.actors.delete(member.path);
     this.#members.delete(actor);
     this.#ended.push(actor);
   }

@@ -1,5 +1,8 @@
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { searchForever } from './liveness.ts';
 import type { Model } from './model.ts';
+import { ProtocolCheck, type ProtocolCheckOptions } from './protocol/check.ts';
+import { type ProtocolResult, summarize } from './protocol/report.ts';
 import type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { Search } from './search.ts';
 
@@ -27,7 +30,22 @@ const MAX_GRAPH = 1_000_000;
  *
  * @param model made by `scenario`, or a built-in protocol
  */
-export function check<L, E, S>(model: Model<L, E, S>, options: SearchOptions = {}): CheckResult<L, S, E> {
+export function check<L, E, S>(model: Model<L, E, S>, options?: SearchOptions): CheckResult<L, S, E>;
+/**
+ * Covers every run of a protocol within the given bounds, as `actorum check` does.
+ *
+ * @example
+ * expect(check(paxos, { crashes: 1 })).toMatchObject({ verdict: 'holds' });
+ * @throws UsageError if a request names no node, or a property throws
+ */
+export function check(protocol: ProtocolDefinition, options?: ProtocolCheckOptions): ProtocolResult;
+export function check(subject: Model | ProtocolDefinition, options = {}): CheckResult | ProtocolResult {
+  if (!('node' in subject)) return checkModel(subject, options);
+  const search = new ProtocolCheck(subject, options);
+  return summarize(search, search.run());
+}
+
+function checkModel(model: Model, options: SearchOptions): CheckResult {
   const found = new Search(model, options).run();
   const { violation, never, unexercised, complete, ...progress } = found;
   const result = { ...progress, complete, unexercised, violation, cycle: null };

@@ -1,3 +1,4 @@
+import { max } from 'd3-array';
 import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { eventText as drawnText } from '../../runtime/introspection/labels.ts';
 import type { CheckResult } from './check.ts';
@@ -47,16 +48,18 @@ function alsoChanged(
 /** The trace in words, one line for each step: the actor, what it gets, and its state after that. */
 export function formatTrace(model: Model, { violation, cycle }: CheckResult): string {
   if (violation === null) return '';
-  const all = linesOf(model, violation.start, [...violation.trace, ...(cycle ?? [])]);
-  const lines = all.slice(0, violation.trace.length);
-  const rest = all.slice(lines.length);
-  const widths = [0, 1].map((column) => Math.max(...all.map((line) => (line[column] as string).length)));
-  const print = (line: readonly string[], i: number) =>
-    `${String(i + 1).padStart(4)}  ${line[0]?.padEnd(widths[0] as number)}  ${line[1]?.padEnd(widths[1] as number)}  ${line[2]}`.trimEnd();
-  const told = lines.map(print);
-  if (cycle === null) return told.join('\n');
-  const end = rest.length === 0 ? '      and nothing more can happen' : '      and then, forever:';
-  return [...told, end, ...rest.map((line, i) => print(line, i + lines.length))].join('\n');
+  const lines = formatSteps(linesOf(model, violation.start, [...violation.trace, ...(cycle ?? [])]));
+  if (cycle === null) return lines.join('\n');
+  const end = cycle.length === 0 ? '      and nothing more can happen' : '      and then, forever:';
+  return lines.toSpliced(violation.trace.length, 0, end).join('\n');
+}
+
+/** Numbers the steps, and aligns their columns. */
+export function formatSteps(lines: readonly Line[]): string[] {
+  const [actors = 0, events = 0] = [0, 1].map((column) => max(lines, (line) => line[column]?.length));
+  return lines.map(([actor, event, state], i) =>
+    `${String(i + 1).padStart(4)}  ${actor.padEnd(actors)}  ${event.padEnd(events)}  ${state}`.trimEnd(),
+  );
 }
 
 type Line = readonly [actor: string, event: string, state: string];
@@ -101,25 +104,36 @@ function ownText(type: string, state: unknown): string | null {
   return drawnText(owner ?? (nodes[0] as AnyStateNode), type);
 }
 
+/** The source of a model in a test. */
+export type TestSubject = {
+  readonly model: string;
+  /** The last argument of `check` and `replay`, if any. */
+  readonly options?: object;
+  /** What `model` needs from actorum/testing, and the line that imports the rest. */
+  readonly imports: readonly string[];
+  readonly from: string | null;
+};
+
 /**
  * A test for vitest that fails until the system is fixed. It repeats the trace, if there is one that breaks a property of single
  * states. Otherwise it checks the whole system again.
- * @param subject the expression of the model, what it needs from actorum/testing, and the line that imports the rest
+ * @param result as `--json` prints it
  */
 export function testOf(
-  { property, violation, cycle }: CheckResult,
-  subject: { readonly model: string; readonly imports: readonly string[]; readonly from: string | null },
+  result: { readonly property: string | null; readonly trace: readonly object[]; readonly cycle?: unknown },
+  subject: TestSubject,
 ): string {
-  const isRepeatable = violation !== null && cycle === null;
+  const isRepeatable = result.trace.length > 0 && result.cycle === undefined;
   const imported = [...subject.imports, isRepeatable ? 'replay' : 'check'].join(', ');
-  const steps = (violation?.trace ?? []).map(({ actor, event }) => `    ${jsonText({ actor, event })},`);
+  const steps = result.trace.map((step) => `    ${jsonText(step)},`);
+  const options = subject.options === undefined ? '' : `, ${JSON.stringify(subject.options)}`;
   const body = isRepeatable
-    ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps)).toBeNull();`
-    : `  expect(check(${subject.model}).property).toBeNull();`;
+    ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps${options})).toBeNull();`
+    : `  expect(check(${subject.model}${options}).property).toBeNull();`;
   const imports = [`import { ${imported} } from 'actorum/testing';`, "import { expect, it } from 'vitest';"];
   return `${[...imports, ...(subject.from === null ? [] : [subject.from])].join('\n')}
 
-it(${JSON.stringify(property)}, () => {
+it(${JSON.stringify(result.property)}, () => {
 ${body}
 });
 `;

@@ -12,10 +12,8 @@ class Interner<T> {
   readonly width: number;
   readonly #ids = new PairMap();
   readonly #symmetries: Model['symmetries'];
-  readonly #isExact: boolean;
 
-  constructor(symmetries: Model['symmetries'], isExact = false) {
-    this.#isExact = isExact;
+  constructor(symmetries: Model['symmetries']) {
     this.#symmetries = symmetries;
     this.width = symmetries.length * 2;
   }
@@ -30,11 +28,11 @@ class Interner<T> {
       this.hashes = more;
     }
     const { hashes } = this;
-    digest(data, null, hashes, index, this.#isExact);
+    digest(data, null, hashes, index);
     const known = this.#ids.get(hashes[index] as number, hashes[index + 1] as number);
     if (known >= 0) return known;
     for (const [i, names] of this.#symmetries.entries())
-      if (i > 0) digest(data, names, hashes, index + 2 * i, this.#isExact);
+      if (i > 0) digest(data, names, hashes, index + 2 * i);
     this.#ids.add(hashes[index] as number, hashes[index + 1] as number, id);
     this.values.push(value);
     return id;
@@ -96,8 +94,8 @@ export class Effects<L, E, S> {
       );
     }
     this.#model = model;
-    this.locals = new Interner(symmetries, model.comparesExactly);
-    this.events = new Interner(symmetries, model.comparesExactly);
+    this.locals = new Interner(symmetries);
+    this.events = new Interner(symmetries);
     this.shared = new Interner(symmetries);
     this.#notes = new Interner(symmetries.slice(0, 1));
     this.#notes.idOf(null, null);

@@ -9,10 +9,6 @@ export class Frontier {
   block = new Int32Array(0);
   at = 0;
 
-  get bytes(): number {
-    return this.#blocks.reduce((sum, block) => sum + block.byteLength, 0);
-  }
-
   /** Makes room for a record of at most `length` integers. */
   room(length: number): void {
     if (this.at + length > this.block.length) {
@@ -44,10 +40,6 @@ export class Origins {
   readonly #before: Uint32Array[] = [];
   readonly #steps: Uint16Array[] = [];
   #size = 0;
-
-  get bytes(): number {
-    return this.#before.length * ORIGINS_PER_BLOCK * 6;
-  }
 
   add(before: number, step: number): void {
     const index = this.#size % ORIGINS_PER_BLOCK;

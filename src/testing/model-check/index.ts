@@ -17,6 +17,9 @@ export type { Observed as ObservedActor, World as ScenarioWorld } from '../scena
 export { type CheckResult, check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
+export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';
+export type { ProtocolStep } from './protocol/counterexample.ts';
+export type { ProtocolResult } from './protocol/report.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';

@@ -23,7 +23,6 @@ type Node = {
   edges: readonly Edge[];
   readonly before: number;
   readonly by: number;
-  readonly isLoss: boolean;
 };
 
 export type LivenessResult<L, S, E> = {
@@ -84,7 +83,7 @@ class Graph<L, E, S> {
   }
 
   /** The number of a state; -1 if the property holds in it. */
-  #idOf(state: State, before: number, by: number, isLoss = false): number {
+  #idOf(state: State, before: number, by: number): number {
     const messages = [...state.messages]
       .sort((one, other) => one - other)
       .filter((message, i, all) => message !== all[i - 1] || !this.#isMerged(message));
@@ -93,7 +92,7 @@ class Graph<L, E, S> {
     if (known !== undefined) return known;
     const id = this.#property.holds(this.#worldOf(state)) ? -1 : this.#nodes.length;
     this.#ids.set(key, id);
-    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], before, by, isLoss });
+    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], before, by });
     return id;
   }
 
@@ -107,7 +106,7 @@ class Graph<L, E, S> {
 
   #edgesOf(from: number, { locals, shared, messages }: State): readonly Edge[] {
     const edges: Edge[] = [];
-    const take = (event: number, after: number, left: readonly number[], isFair: boolean, into = edges) => {
+    const take = (event: number, after: number, left: readonly number[], isFair: boolean) => {
       const actor = this.#effects.receivers[event] as number;
       for (const { local, sent, note, error } of this.#effects.of(actor, locals[actor] as number, event)) {
         if (error !== null) continue;
@@ -116,7 +115,7 @@ class Graph<L, E, S> {
           shared: note === 0 ? after : this.#effects.record(after, actor, note),
           messages: [...left, ...sent],
         };
-        into.push({ event, to: this.#idOf(next, from, event), isFair });
+        edges.push({ event, to: this.#idOf(next, from, event), isFair });
       }
     };
     for (const [i, message] of messages.entries()) {
@@ -127,11 +126,6 @@ class Graph<L, E, S> {
     }
     for (const { event, shared: after, isCertain } of this.#effects.externalEventsOf(shared)) {
       take(event, after, messages, isCertain);
-    }
-    // Faults lead to further states, but are no edges: a fair run cannot repeat them for ever.
-    for (const [i, message] of this.#model.lossOf === undefined ? [] : messages.entries()) {
-      this.#idOf({ locals, shared, messages: messages.toSpliced(i, 1) }, from, message, true);
-      take(message, shared, messages, false, []);
     }
     return edges;
   }
@@ -197,9 +191,8 @@ class Graph<L, E, S> {
     const entry = min(component) as number;
     const trace: TraceStep<L, S, E>[] = [];
     for (let id = entry; id > 0; id = (this.#nodes[id] as Node).before) {
-      const { by, state, isLoss } = this.#nodes[id] as Node;
-      const step = this.#stepOf(by, state);
-      trace.push(isLoss ? { ...step, event: this.#model.lossOf?.(step.event) ?? step.event } : step);
+      const { by, state } = this.#nodes[id] as Node;
+      trace.push(this.#stepOf(by, state));
     }
     return {
       property: this.#property.name,

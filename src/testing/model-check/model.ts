@@ -46,21 +46,10 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   record(shared: S, actor: string, note: unknown): S;
   /** The data that decides how the actor behaves. Equal data means equal states. Lists of names must not depend on the names' order. */
   view(local: L): unknown;
-  /** Whether states and messages differ if only the order of their entries does. A user's code may use a set as a queue. */
-  readonly comparesExactly?: boolean;
   /** Describes an actor's state briefly, for traces. `before` is its state before the step. */
   show(local: L, before?: L): string;
   /** Describes an event for traces, as a phrase that follows the actor's name. Default: its type and its fields. */
   describe?(event: E, before?: L): string;
-  /** Lines about the shared state at the end of a trace. */
-  describeShared?(shared: S): readonly string[];
-  /** What a finished search on one thread has left out, such as states that no actor has entered. */
-  listGaps?(): readonly string[];
-  /**
-   * The event that shows the loss of a message in a trace. If present, `eventually` must also hold after any finite
-   * number of lost and duplicated messages.
-   */
-  lossOf?(message: E): E;
   /** If the search does not begin with a new system: what has happened before, one line for each stage. */
   readonly prelude?: readonly string[];
   /** Whether the network may deliver the message any number of times. */

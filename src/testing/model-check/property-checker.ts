@@ -1,12 +1,8 @@
-import { UsageError } from '../../util/usage.ts';
 import { HEADER, MAX_MESSAGES } from './answers.ts';
 import type { Effects } from './effects.ts';
 import type { Model, Property, Sent, World } from './model.ts';
 import type { Found } from './result.ts';
 import { PairMap } from './tables.ts';
-
-/** Threads exchange the goals that they have not reached as the bits of one integer. */
-const MAX_GOALS = 31;
 
 /**
  * Checks the properties of a model in the records of a search. Most properties do not read the messages. So most records need no
@@ -17,10 +13,8 @@ export class PropertyChecker<L, E, S> {
   readonly #effects: Effects<L, E, S>;
   readonly #seen = new PairMap();
   readonly #always: readonly Property<L, S, E>[];
-  /** What some state should satisfy: the properties of the kind `sometimes`, and the witnesses of the others. */
-  readonly #goals: readonly Property<L, S, E>[];
-  /** The goals that have held in no state so far: a bit for each. */
-  neverHeld: number;
+  /** The `sometimes` properties, and the witnesses of the others, that no state has satisfied yet. */
+  #goals: readonly Property<L, S, E>[];
   /** Whether a property has ever read the messages. */
   #readsMessages = false;
 
@@ -32,21 +26,13 @@ export class PropertyChecker<L, E, S> {
       if (property.kind === 'sometimes') return [property];
       return property.witness === undefined ? [] : [{ ...property, holds: property.witness.holds }];
     });
-    if (this.#goals.length > MAX_GOALS) {
-      throw new UsageError(
-        `a check takes at most ${MAX_GOALS} witnesses and properties of the kind "sometimes", not ${this.#goals.length}`,
-        'divide them among several checks',
-      );
-    }
-    this.neverHeld = 2 ** this.#goals.length - 1;
   }
 
-  /** The names of the properties to which these goals belong. */
-  namesOf(bits: number): Pick<Found, 'never' | 'unexercised'> {
-    const missed = this.#goals.filter((_, i) => ((bits >>> i) & 1) === 1);
+  /** The names of the properties whose goals were not reached. */
+  listMissed(): Pick<Found, 'never' | 'unexercised'> {
     return {
-      never: missed.filter(({ kind }) => kind === 'sometimes').map(({ name }) => name),
-      unexercised: missed.filter(({ kind }) => kind !== 'sometimes').map(({ name }) => name),
+      never: this.#goals.filter(({ kind }) => kind === 'sometimes').map(({ name }) => name),
+      unexercised: this.#goals.filter(({ kind }) => kind !== 'sometimes').map(({ name }) => name),
     };
   }
 
@@ -54,10 +40,7 @@ export class PropertyChecker<L, E, S> {
   brokenIn(block: Int32Array, at: number): string | null {
     if (!this.#isNew(block, at)) return null;
     const world = this.worldOf(block, at);
-    for (let i = 0; this.neverHeld >>> i > 0; i += 1) {
-      if (((this.neverHeld >>> i) & 1) === 1 && this.#goals[i]?.holds(world) === true)
-        this.neverHeld &= ~(1 << i);
-    }
+    this.#goals = this.#goals.filter(({ holds }) => !holds(world));
     return this.#always.find(({ holds }) => !holds(world))?.name ?? null;
   }
 

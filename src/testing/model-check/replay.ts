@@ -1,6 +1,9 @@
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { isUsageError } from '../../util/usage.ts';
 import { isSame } from './digest.ts';
 import type { Model, Outcome, Sent } from './model.ts';
+import { type ProtocolBounds, ProtocolCheck } from './protocol/check.ts';
+import type { ProtocolStep } from './protocol/counterexample.ts';
 
 /** A step of a trace: an actor gets an event. */
 export type ReplayStep = { readonly actor: string; readonly event: unknown };
@@ -14,10 +17,16 @@ type State<L, E, S> = {
 /**
  * Replays a trace that `check` found, for use as a regression test.
  *
+ * @param bounds for a protocol, those of the check
  * @returns the violated property, or the error that an actor threw; null if all properties hold, or if the system can
  * no longer take these steps
  */
-export function replay<L, E, S>(model: Model<L, E, S>, steps: readonly ReplayStep[]): string | null {
+export function replay<L, E, S>(
+  model: Model<L, E, S> | ProtocolDefinition,
+  steps: readonly ReplayStep[],
+  bounds: ProtocolBounds = {},
+): string | null {
+  if ('node' in model) return new ProtocolCheck(model, bounds).replay(steps as readonly ProtocolStep[]);
   const always = model.properties.filter(({ kind }) => kind === 'always');
   let states = [firstState(model)];
   for (const { actor, event } of steps) {

@@ -54,7 +54,6 @@ function listProperties(searches: readonly FinishedSearch[]): readonly Property[
 export function formatReport(name: string, searches: readonly FinishedSearch[], seconds: number): string {
   const decisive = findDecisive(searches);
   const { verdict, property, states, depth, violation } = combine(searches);
-  const isProtocol = decisive.model.lossOf !== undefined;
   const time = `(${seconds.toFixed(1)} s)`;
   const size = `${counted(states, 'state')}, up to ${counted(depth, 'step')} from the start ${time}`;
   if (verdict === 'holds')
@@ -66,14 +65,14 @@ export function formatReport(name: string, searches: readonly FinishedSearch[], 
         ? `Every run of up to ${counted(Math.max(0, Math.min(...depths) - 1), 'step')} is covered.`
         : 'No state violates a property; the search for runs that break "eventually" was not completed.';
     return `${name}: no violation so far, but the search was cut off: ${size}
-${covered} See "If the check does not finish" in docs/${isProtocol ? 'write-a-protocol' : 'test-your-actors'}.md.
+${covered} See "If the check does not finish" in docs/test-your-actors.md.
 `;
   }
   if (violation === null) {
     const { title, bounds } = decisive;
     const hint =
       title === undefined
-        ? `Is ${isProtocol ? 'the protocol missing a request' : 'the scenario missing an event'}?`
+        ? 'Is the scenario missing an event?'
         : `This property does not hold in the search "${title}" (${bounds}).`;
     return `${name}: never happens: ${property}\nNo reachable state satisfies it: ${size}\n${hint}\n`;
   }
@@ -82,7 +81,7 @@ ${covered} See "If the check does not finish" in docs/${isProtocol ? 'write-a-pr
 
 function formatProperties(searches: readonly FinishedSearch[]): string {
   const { unexercised } = combine(searches);
-  const { builtIn, listGaps } = findDecisive(searches).model;
+  const { builtIn } = findDecisive(searches).model;
   const properties = listProperties(searches);
   const row = (label: string, text: string) => `  ${label.padEnd(unexercised.length > 0 ? 15 : 12)}${text}`;
   const rows = properties.flatMap(({ kind, name, witness }) =>
@@ -94,10 +93,7 @@ function formatProperties(searches: readonly FinishedSearch[]): string {
   if (properties.length === 0 && builtIn) headline = 'no failure, but also no properties';
   if (unexercised.length > 0)
     headline = `no violation, but ${counted(unexercised.length, 'property was', 'properties were')} not exercised`;
-  const lines = [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))];
-  const gaps = listGaps?.() ?? [];
-  if (gaps.length > 0) lines.push('', 'Not exercised:', ...gaps.map((gap) => `  ${gap}`));
-  return lines.join('\n');
+  return [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))].join('\n');
 }
 
 function formatBounds(searches: readonly FinishedSearch[], size: string): string {
@@ -117,12 +113,8 @@ function formatViolation(search: FinishedSearch): string {
   const { prelude = [] } = model;
   let what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';
   if (cycle !== null) what = 'may never happen';
-  const listStates = (heading: string, { actors, shared }: World<unknown, unknown, unknown>) =>
-    [
-      heading,
-      ...model.actors.map((actor) => `${actor}  ${model.show(actors[actor])}`),
-      ...(model.describeShared?.(shared) ?? []),
-    ].join('\n      ');
+  const listStates = (heading: string, { actors }: World<unknown, unknown, unknown>) =>
+    [heading, ...model.actors.map((actor) => `${actor}  ${model.show(actors[actor])}`)].join('\n      ');
   const parts = [`${what}: ${String(property).replace(/\s+/g, ' ')}`];
   if (search.title !== undefined) parts.push(`Found by the search "${search.title}" (${search.bounds}).`);
   if (violation !== null && prelude.length > 0) {

@@ -1,6 +1,4 @@
-import type { Barrier } from './barrier.ts';
 import type { World } from './model.ts';
-import type { States } from './states.ts';
 
 /** The options of `check`. */
 
@@ -12,11 +10,6 @@ export type SearchOptions = {
   readonly symmetry?: boolean;
   /** Whether to use partial-order reduction, which explores independent steps in only one order. Default: true. */
   readonly partialOrder?: boolean;
-  /**
-   * Joins other threads once there is enough work to share. See `barrier.ts`.
-   * @internal
-   */
-  readonly barrier?: ((states: States) => Barrier) | undefined;
 };
 
 export type Progress = {
@@ -28,6 +21,7 @@ export type Progress = {
   readonly depth: number;
   /** The number of states still to be explored. */
   readonly open: number;
+  /** The resident memory of the process. */
   readonly bytes: number;
 };
 

@@ -1,5 +1,5 @@
+import { isMemoryNearlyFull, residentBytes } from '../../host/memory.ts';
 import { type Answer, Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
-import type { Barrier, Share } from './barrier.ts';
 import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
@@ -26,11 +26,6 @@ import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
  */
 const MAX_OUTCOMES = 8;
 const PROGRESS_EVERY = 1 << 11;
-const REPORT_EVERY = 1 << 8;
-/** So many states of one depth are enough for several threads. */
-const ENOUGH_FOR_ALL = 5000;
-/** More states than one record leads to. */
-const MARGIN = 4096;
 
 export class Search<L, E, S> {
   readonly #options: SearchOptions;
@@ -44,10 +39,9 @@ export class Search<L, E, S> {
   readonly #origins = new Origins();
   #steps = 0;
   #depth = 0;
-  /** The record whose steps are taken now, the number of its state, and its fingerprint under each symmetry. */
+  /** The record whose steps are taken now, and its fingerprint under each symmetry. */
   #block: Int32Array = new Int32Array(0);
   #at = 0;
-  #state = 0;
   readonly #sums: Fingerprint;
   readonly #sumsAfter: Fingerprint;
   readonly #answers: Answers;
@@ -56,9 +50,8 @@ export class Search<L, E, S> {
   #repeated: Taken | null = null;
   #failure: { readonly steps: readonly number[] } | null = null;
   #isCut = false;
-  /** How many states have no more steps to take. */
+  /** How many states have no more steps to take. That is also the number of the current state. */
   #expanded = 0;
-  #barrier: Barrier | null = null;
 
   constructor(model: Model<L, E, S>, options: SearchOptions = {}) {
     const { actors } = model;
@@ -77,77 +70,48 @@ export class Search<L, E, S> {
 
   run(): Found<L, S, E> {
     const first = this.#begin();
-    for (let found = 1, isOpen = true; isOpen; ) {
+    while (this.#expanded < this.#visited.size && this.#failure === null && !this.#isCut) {
       const before = this.#visited.size;
       const level = this.#next;
       this.#next = new Frontier();
-      const joins = this.#barrier === null && found >= ENOUGH_FOR_ALL && this.#options.barrier !== undefined;
-      if (joins) this.#join();
-      this.#expandAll(level, joins);
-      found = this.#visited.size - (joins && this.#barrier?.index !== 0 ? 0 : before);
-      const all = this.#barrier?.endDepth(found, this.#share) ?? { found, isStopped: false };
-      if (all.found > 0) this.#depth += 1;
-      isOpen = all.found > 0 && this.#failure === null && !this.#isCut && !all.isStopped;
+      this.#expandAll(level);
+      if (this.#visited.size > before) this.#depth += 1;
     }
-    let steps = this.#failure?.steps ?? null;
-    let never = this.#checker.neverHeld;
-    this.#barrier?.finish(steps, never);
-    if (this.#barrier !== null) ({ steps, never } = this.#barrier.results());
     const progress = this.#progress();
     return {
       ...progress,
-      complete: steps === null && progress.open === 0,
-      violation: steps === null ? null : this.#trace(first, steps),
-      ...this.#checker.namesOf(never),
+      complete: this.#failure === null && progress.open === 0,
+      violation: this.#failure && this.#trace(first, this.#failure.steps),
+      ...this.#checker.listMissed(),
     };
   }
 
-  #join(): void {
-    this.#barrier = (this.#options.barrier as NonNullable<SearchOptions['barrier']>)(this.#visited);
-    if (this.#barrier.index === 0) return;
-    // The first thread reports what all have done so far.
-    this.#steps = 0;
-    this.#expanded = 0;
-  }
-
-  /** Takes all steps from the states of one depth. @param isShared whether each thread takes only a part of them */
-  #expandAll(level: Frontier, isShared: boolean): void {
+  /** Takes all steps from the states of one depth. */
+  #expandAll(level: Frontier): void {
     const { maxStates = Number.POSITIVE_INFINITY, onProgress } = this.#options;
-    const { index = 0, count = 1 } = isShared && this.#barrier !== null ? this.#barrier : {};
     for (let part = level.shift(); part !== null; part = level.shift()) {
-      for (let at = 0; at < part.end; this.#state += 1) {
-        const length = HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
-        if (this.#state % count === index) {
-          this.#open(part.block, at);
-          this.#expand();
-          this.#expanded += 1;
-          if (this.#expanded % REPORT_EVERY === 0) {
-            this.#barrier?.report(this.#share);
-          }
-          if (this.#barrier === null && this.#visited.isFull(this.#visited.size + MARGIN))
-            this.#visited.grow();
-          const isDue = this.#expanded % PROGRESS_EVERY === 0;
-          // The limit is for all threads: the memory that they share has room for so many states.
-          const states = this.#barrier?.total().states ?? this.#visited.size;
-          this.#isCut = states >= maxStates || (isDue && onProgress?.(this.#progress()) === true);
-          if (this.#isCut || this.#failure !== null) this.#barrier?.stop();
-          if (this.#isCut || this.#failure !== null || this.#barrier?.isStopped === true) return;
-        }
-        at += length;
+      for (let at = 0; at < part.end; ) {
+        this.#open(part.block, at);
+        this.#expand();
+        this.#expanded += 1;
+        this.#isCut = this.#visited.size >= maxStates;
+        if (this.#expanded % PROGRESS_EVERY === 0)
+          this.#isCut ||= onProgress?.(this.#progress()) === true || isMemoryNearlyFull();
+        if (this.#isCut || this.#failure !== null) return;
+        at += HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
       }
     }
   }
 
-  /** What this thread has done. */
-  get #share(): Share {
-    return { states: this.#visited.size, steps: this.#steps, expanded: this.#expanded };
-  }
-
   #progress(): Progress {
-    const { states, steps, expanded } = this.#barrier?.total() ?? this.#share;
-    const bytes =
-      this.#visited.bytes + (this.#origins.bytes + this.#next.bytes) * (this.#barrier?.count ?? 1);
-    return { states, steps, depth: this.#depth, open: states - expanded, bytes };
+    const states = this.#visited.size;
+    return {
+      states,
+      steps: this.#steps,
+      depth: this.#depth,
+      open: states - this.#expanded,
+      bytes: residentBytes(),
+    };
   }
 
   /** Adds the first state. @returns its record, and the answers to the first messages */
@@ -323,16 +287,16 @@ export class Search<L, E, S> {
     const notes = notesAfter(asleep, this.#places[symmetry] as readonly number[], isTouched, this.#depth + 1);
     if (!this.#visited.visit(sums.words, symmetry, notes)) return;
     this.#next.keep(end - start);
-    this.#origins.add(this.#state, code);
+    this.#origins.add(this.#expanded, code);
     if (this.#checker.brokenIn(to, start) !== null) this.#fail(code);
   }
 
   /** A step from the current state leads to a violation. */
   #fail(step: number): void {
-    this.#failure ??= { steps: [...this.#origins.stepsTo(this.#state), step] };
+    this.#failure ??= { steps: [...this.#origins.stepsTo(this.#expanded), step] };
   }
 
-  /** Repeats the steps that lead to a violation, which another thread may have found. */
+  /** Repeats the steps that lead to a violation. */
   #trace(first: Settled, steps: readonly number[]): Violation<L, S, E> {
     const taken: Taken[] = [];
     let { record } = first;

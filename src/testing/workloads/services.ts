@@ -6,8 +6,11 @@ import type { Request as Body } from './workload.ts';
 
 /** Maelstrom's services: stores and a clock that nodes may send requests to. Each is as weak as its name allows. */
 
-/** Answers the request of a node. */
-export type Service = (node: string, request: Body) => Body;
+type Serve = (node: string, request: Body) => Body;
+/** Answers the request of a node. The model checker tells states apart by `readState`. */
+export type Service = Serve & { readState(): unknown };
+/** The source of a service's random decisions. */
+type Chance = Pick<Prng, 'below' | 'chance'>;
 
 const SERVICES = {
   'lin-kv': linearizable,
@@ -17,26 +20,28 @@ const SERVICES = {
 };
 
 /** New, empty services by their names. */
-export function createServices(prng: Prng): ReadonlyMap<string, Service> {
+export function createServices(prng: Chance): ReadonlyMap<string, Service> {
   return new Map(Object.entries(SERVICES).map(([name, create]) => [name, create(prng)]));
 }
 
 function timestamps(): Service {
   let ts = -1;
-  return (_, { type }) => {
+  const serve: Serve = (_, { type }) => {
     if (type !== 'ts') return unsupported(type, 'ts');
     ts += 1;
     return { type: 'ts_ok', ts };
   };
+  return Object.assign(serve, { readState: () => ts });
 }
 
 function linearizable(): Service {
   const values = new Map<string, Json>();
-  return (_, request) => {
+  const serve: Serve = (_, request) => {
     const { reply, written } = perform(request, values.get(keyOf(request)));
     if (written !== undefined) values.set(keyOf(request), written);
     return reply;
   };
+  return Object.assign(serve, { readState: () => [...values].sort() });
 }
 
 /** A value, and the number of the write that made it. */
@@ -49,11 +54,11 @@ const KEPT_STATES = 32;
  * A request sees any state from the last one that its node saw to the latest. Only a request that would change that
  * state moves on to the latest one. So a read may be stale, and so may a cas that fails or changes nothing.
  */
-function sequential(prng: Prng): Service {
+function sequential(prng: Chance): Service {
   const versions = new Map<string, readonly Stamped[]>();
   const seen = new Map<string, number>();
   let latest = 0;
-  return (node, request) => {
+  const serve: Serve = (node, request) => {
     const past = versions.get(keyOf(request)) ?? [];
     const oldest = Math.max(seen.get(node) ?? 0, latest - KEPT_STATES + 1);
     const state = oldest + prng.below(latest - oldest + 1);
@@ -73,6 +78,7 @@ function sequential(prng: Prng): Service {
       versions.set(keyOf(request), [...past.slice(-KEPT_STATES), { value: written, stamp: latest }]);
     return reply;
   };
+  return Object.assign(serve, { readState: () => [versions, [...seen].sort(), latest] });
 }
 
 /** The share of requests to `lww-kv` before which their replica gets the writes of the other. */
@@ -82,7 +88,7 @@ const MERGE_SHARE = 1 / 4;
  * Each request goes to either of two replicas with Lamport clocks. So a node may miss its own write, two cas from the
  * same value may both succeed, and a later write may lose to an earlier one. Without writes, the replicas converge.
  */
-function lastWriteWins(prng: Prng): Service {
+function lastWriteWins(prng: Chance): Service {
   const replica = (id: number) => ({
     id,
     clock: 0,
@@ -90,7 +96,7 @@ function lastWriteWins(prng: Prng): Service {
     unsent: new Map<string, Stamped>(),
   });
   const [a, b] = [replica(0), replica(1)];
-  return (_, request) => {
+  const serve: Serve = (_, request) => {
     const [own, other] = prng.chance(0.5) ? [a, b] : [b, a];
     if (prng.chance(MERGE_SHARE)) {
       own.clock = Math.max(own.clock, other.clock);
@@ -106,6 +112,7 @@ function lastWriteWins(prng: Prng): Service {
     for (const map of [own.values, own.unsent]) map.set(keyOf(request), stamped);
     return reply;
   };
+  return Object.assign(serve, { readState: () => [a, b] });
 }
 
 function keyOf({ key = null }: Body): string {

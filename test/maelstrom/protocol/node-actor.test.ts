@@ -1,8 +1,7 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import { assign, createMachine, emit, fromPromise, raise, setup } from 'xstate';
-import { stepNode } from '../../../src/maelstrom/protocol/step.ts';
-import { protocol } from '../../../src/testing/model-check/protocol.ts';
-import type { ProtocolOptions } from '../../../src/testing/scenario/protocol.ts';
+import { type ProtocolOptions, protocol } from '../../../src/maelstrom/protocol/index.ts';
+import { NodeActor } from '../../../src/maelstrom/protocol/node-actor.ts';
 
 /** Starts a node, and lets the message `go` take it to a state with this config. */
 function enter(busy: object) {
@@ -11,12 +10,12 @@ function enter(busy: object) {
     initial: 'idle',
     states: { idle: { on: { go: 'busy' }, after: { 50: 'busy' } }, busy },
   });
-  const definition = { node, durable: ['list'] };
-  const { state } = stepNode(definition, null, {
-    type: 'start',
-    input: { id: 'n1', nodes: ['n1'], stored: {} },
-  });
-  return stepNode(definition, state, { type: 'message', src: 'c1', body: { type: 'go' } });
+  const actor = new NodeActor(protocol({ node, workload: 'echo', durable: ['list'] }), { isStrict: true });
+  actor.step({ type: 'start', input: { id: 'n1', nodes: ['n1'], stored: {} }, lastCallId: 0 });
+  actor.takeDurableChanges();
+  const step = actor.step({ type: 'message', src: 'c1', body: { type: 'go' } }, () => 0);
+  actor.takeDurableChanges();
+  return step;
 }
 
 class Tally {
@@ -24,20 +23,12 @@ class Tally {
   add = () => ++this.#count;
 }
 
-let counter = 0;
 const send = (dest: string, body: object) => ({ entry: emit({ type: 'send', dest, body }) });
 
 it.each([
-  [
-    'is not deterministic, because it uses Math.random',
-    { entry: assign({ rare: () => Math.random() < 1e-9 }) },
-  ],
-  [
-    'is not deterministic, because it uses the time',
-    { entry: assign({ at: () => new Date().getFullYear() }) },
-  ],
-  ['is not deterministic, because the same step', { entry: assign({ id: () => ++counter }) }],
-  ['invokes a promise or another actor in state "busy"', { invoke: { src: fromPromise(async () => 1) } }],
+  ['invokes a promise', { invoke: { src: fromPromise(async () => 1), onError: 'idle' } }],
+  ['calls setTimeout()', { entry: () => setTimeout(() => {}) }],
+  ['calls fetch()', { entry: () => void fetch('http://127.0.0.1') }],
   ['throws: Unexpected end', { entry: () => JSON.parse('') }],
   ['sends "hello" to the unknown node "coordinator"', send('coordinator', { type: 'hello' })],
   ['sends the body {}', send('n1', {})],
@@ -48,10 +39,6 @@ it.each([
   [
     'changes its context or an event in place',
     { entry: assign({ size: ({ context }) => context.frozen.list.push(1) }) },
-  ],
-  [
-    'is not deterministic, because it uses performance.now',
-    { entry: assign({ late: () => performance.now() > 0 }) },
   ],
   ['has an action that returns a promise', { entry: async () => JSON.parse('') }],
   ['keeps a function', { entry: assign({ callback: () => () => 1 }) }],
@@ -64,8 +51,8 @@ it.each([
 });
 
 it('cancels the timers of a state that it leaves, and keeps equal delayed events apart', () => {
-  const { state } = enter({ entry: [1, 2].map((delay) => raise({ type: 'tick' }, { delay })) });
-  expect([...state.timers.values()].map(({ delayMs }) => delayMs)).toEqual([1, 2]);
+  const { timers } = enter({ entry: [1, 2].map((delay) => raise({ type: 'tick' }, { delay })) });
+  expect([...timers.values()]).toEqual([null, 1, 2]);
 });
 
 it.each([
@@ -74,6 +61,8 @@ it.each([
   ['durable', { durable: 'ballot' }],
   ['requests', { requests: [{ type: 'read' }] }],
   ['properties', { properties: [() => true] }],
+  ['network', { network: { reliable: true } }],
+  ['failures', { failures: 'byzantine' }],
   ['durables', { durables: [] }],
 ])('refuses a wrong option "%s" by its name', (name, wrong) => {
   expect(() => protocol({ node: createMachine({}), workload: 'echo', ...wrong } as never)).toThrow(

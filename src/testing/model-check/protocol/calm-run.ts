@@ -1,0 +1,234 @@
+import { min } from 'd3-array';
+import { withoutConsole } from '../../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import { Prng } from '../../../util/prng.ts';
+import { evaluate, livenessHorizon, type ProtocolProperty } from '../../scenario/protocol.ts';
+import { type Beginning, type Local, ProtocolModel } from './model.ts';
+import { type Choose, type Input, type Message, READINGS, rootOf } from './processes.ts';
+import { Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
+import { fingerprint } from './tables.ts';
+
+/**
+ * Judges a liveness property by a run without faults from a state that the search has reached (Killian et al., "Life,
+ * Death, and the Critical Transition: Finding Liveness Bugs in Systems Code", 2007). Earlier messages are lost if they
+ * may be. All others arrive at once and in the order of sending, and timers fire when they are due.
+ */
+
+/** How a run misses its goal. */
+export type Miss = {
+  readonly steps: readonly Reaction[];
+  /** The index from which the steps repeat for ever, or their number if the run ends; null if it does neither. */
+  readonly loopStart: number | null;
+  readonly elapsedMs: number;
+};
+
+/** A randomized protocol needs many attempts, however long its timers are. */
+const MIN_ROUNDS = 500;
+/** Delays that double would postpone the deadline for ever. */
+const MAX_ELAPSED_MS = 365 * 86_400_000;
+/** Time passes after so many deliveries, even if the nodes keep answering each other. */
+const MAX_DELIVERIES = 200;
+const BUSY_ROUND_MS = 200;
+/** Random numbers have so many values, which lets runs share their steps. */
+const RANDOM_VALUES = 32;
+
+export class CalmRun {
+  readonly #model: ProtocolModel;
+  readonly #goal: ProtocolProperty;
+  readonly #states: ProcessState[];
+  readonly #down: readonly string[];
+  /** For each process, when its timers are due. */
+  readonly #timers: Map<string, number>[];
+  readonly #messages: Message[];
+  readonly #steps: Reaction[] = [];
+  readonly #prng = new Prng(1);
+  #nowMs = 0;
+  #longestDelayMs = 0;
+  /** Since when the goal holds; null while it does not. */
+  #holdsSince: { readonly step: number; readonly ms: number } | null = null;
+  /** The number of steps after which the goal has held last; -1 if it never has. */
+  lastHeld = -1;
+  /** The same for the latest choice, and for the latest reading of a clock. */
+  #lastChoice = -1;
+  #lastClockReading = -1;
+
+  constructor(model: ProtocolModel, goal: ProtocolProperty, locals: readonly Local[]) {
+    this.#model = model;
+    this.#goal = goal;
+    this.#states = locals.map(({ state }) => state);
+    this.#down = model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown);
+    this.#timers = locals.map(
+      ({ zone }) => new Map(zone.map(({ name, remainingMs }) => [name, remainingMs])),
+    );
+    this.#messages = locals.flatMap(({ queue }) => queue.filter((message) => !model.mayLose(message)));
+    this.#evaluate();
+  }
+
+  /** Whether the goal holds now. */
+  get holds(): boolean {
+    return this.#holdsSince !== null;
+  }
+
+  /** Adds messages that arrive although they might have been lost. */
+  keep(messages: readonly Message[]): this {
+    this.#messages.unshift(...messages);
+    return this;
+  }
+
+  /**
+   * Runs until the verdict is known.
+   * @param passed the situations from which this goal is known to be reached. The run adds its own
+   * @returns null if the goal is reached
+   */
+  play(passed = new Set<string>()): Miss | null {
+    const visited = new Map<string, number>();
+    while (!this.#isSatisfied()) {
+      this.#deliverMessages();
+      if (this.#steps.at(-1)?.error) return this.#miss(null);
+      const situation = this.#describeSituation();
+      if (passed.has(situation) || this.#isSatisfied()) break;
+      // A situation that returns starts a loop, unless a choice can lead elsewhere the next time.
+      const loopStart = visited.get(situation) ?? -1;
+      if (
+        loopStart > this.#lastClockReading &&
+        loopStart >= (this.#holdsSince?.step ?? Number.POSITIVE_INFINITY)
+      )
+        break;
+      if (loopStart > this.#lastChoice) return this.#miss(loopStart);
+      if (this.#isOverdue()) return this.#miss(null);
+      visited.set(situation, this.#steps.length);
+      this.#fireTimers();
+    }
+    for (const situation of visited.keys()) passed.add(situation);
+    return null;
+  }
+
+  #isSatisfied(): boolean {
+    if (this.#goal.kind === 'eventually') return this.lastHeld >= 0;
+    const heldMs = this.#nowMs - (this.#holdsSince?.ms ?? this.#nowMs);
+    return heldMs >= Math.min(livenessHorizon(this.#longestDelayMs).stableMs, MAX_ELAPSED_MS);
+  }
+
+  #isOverdue(): boolean {
+    if (this.holds || this.#steps.length < MIN_ROUNDS * this.#states.length) return false;
+    return this.#nowMs >= Math.min(livenessHorizon(this.#longestDelayMs).deadlineMs, MAX_ELAPSED_MS);
+  }
+
+  #miss(loopStart: number | null): Miss {
+    return { steps: this.#steps, loopStart, elapsedMs: this.#nowMs };
+  }
+
+  #describeSituation(): string {
+    const timers = this.#timers.map((own) => [...own].map(([name, dueMs]) => [name, dueMs - this.#nowMs]));
+    return fingerprint([
+      this.#states.map(({ id }) => id),
+      timers,
+      this.#messages.map(({ id }) => id),
+      this.#down,
+    ]);
+  }
+
+  #deliverMessages(): void {
+    for (let left = MAX_DELIVERIES + this.#messages.length; left > 0; left -= 1) {
+      const message = this.#messages.shift();
+      if (message === undefined) return;
+      if (!this.#down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
+    }
+  }
+
+  /** Advances to the next due time. Nodes whose timers are due together all act before a message arrives. */
+  #fireTimers(): void {
+    const dueTimes = this.#timers.flatMap((own) => [...own.values()]);
+    for (const dueMs of dueTimes) this.#longestDelayMs = Math.max(this.#longestDelayMs, dueMs - this.#nowMs);
+    if (this.#messages.length > 0) dueTimes.push(this.#nowMs + BUSY_ROUND_MS);
+    this.#nowMs = min(dueTimes) ?? this.#nowMs;
+    for (const [process, own] of this.#timers.entries()) {
+      for (const name of [...own.keys()])
+        if (own.get(name) === this.#nowMs) this.#step(process, this.#model.reactions.timer(name));
+    }
+  }
+
+  #step(process: number, input: Input): void {
+    if (this.#steps.at(-1)?.error) return;
+    const reaction = this.#model.reactions.react(this.#states[process] as ProcessState, input, this.#choose);
+    this.#steps.push(reaction);
+    this.#states[process] = reaction.after;
+    this.#messages.push(...reaction.sent.filter(({ dest }) => !isClient(dest)));
+    for (const [name, delayMs] of reaction.timers) {
+      this.#timers[process]?.delete(name);
+      if (delayMs !== null) this.#timers[process]?.set(name, this.#nowMs + Math.ceil(delayMs));
+    }
+    if (reaction.after !== reaction.before) this.#evaluate();
+  }
+
+  /** The clocks agree, and go on from the latest value that the search may have chosen. */
+  readonly #choose: Choose = (source, options) => {
+    this.#lastChoice = this.#steps.length;
+    if (source === 'Math.random()') return (this.#prng.below(RANDOM_VALUES) + 0.5) / RANDOM_VALUES;
+    if (source !== 'Date.now()' && source !== 'performance.now()') return this.#prng.pick(options);
+    this.#lastClockReading = this.#steps.length;
+    return Math.max(...READINGS[source]) + this.#nowMs;
+  };
+
+  #evaluate(): void {
+    const { nodes } = this.#model.reactions.cluster;
+    const snapshots = Object.fromEntries(
+      nodes.map((name, i) => [name, rootOf(this.#states[i] as ProcessState)]),
+    );
+    if (evaluate(this.#goal, snapshots, { down: this.#down })) {
+      this.lastHeld = this.#steps.length;
+      this.#holdsSince ??= { step: this.#steps.length, ms: this.#nowMs };
+    } else this.#holdsSince = null;
+  }
+}
+
+/** Names what a calm run needs of a local state. Null if the history of requests and faults is not over. */
+export function classifyForCalmRun(
+  model: ProtocolModel,
+  { state, zone, isDown, queue }: Local,
+): string | null {
+  if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return null;
+  if (queue.some(({ src }) => isClient(src))) return null;
+  const messages = queue.filter((message) => !model.mayLose(message)).map(({ id }) => id);
+  return fingerprint([state.id, isDown, messages, zone.map(({ name, remainingMs }) => [name, remainingMs])]);
+}
+
+/**
+ * The `eventually` properties that even a run without faults only passes through, such as a critical section. Nothing
+ * brings them back after the faults, so they count at any moment of a run.
+ */
+export function findTransientGoals(
+  protocol: ProtocolDefinition,
+  nodes: readonly string[],
+): ProtocolProperty[] {
+  const requests = protocol.requests.filter(([node]) => nodes.includes(node));
+  const reactions = new Reactions(
+    { protocol: { ...protocol, requests }, nodes, reached: new Set() },
+    () => {},
+  );
+  const model = new ProtocolModel(reactions, { crashes: 0, timeouts: 0, showsDowntime: false });
+  try {
+    return withoutConsole(() => protocol.properties.filter((goal) => isTransient(model, goal)));
+  } catch (error) {
+    // The caller's own run reports that.
+    if (error instanceof Nondeterminism) return [];
+    throw error;
+  }
+}
+
+export function isTransient(model: ProtocolModel, goal: ProtocolProperty): boolean {
+  if (goal.kind !== 'eventually') return false;
+  const { world, starts } = model.listBeginnings().next().value as Beginning;
+  if (starts.some(({ effect }) => effect?.error)) return false;
+  const run = new CalmRun(
+    model,
+    { ...goal, name: goal.name, kind: 'eventuallyAlways' } as ProtocolProperty,
+    world.locals,
+  );
+  if (run.holds) return false;
+  const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);
+  const miss = run.keep(sent.filter((message) => model.mayLose(message))).play();
+  if (miss === null || run.lastHeld < 0 || run.holds) return false;
+  return run.lastHeld < (miss.loopStart ?? miss.steps.length / 2);
+}

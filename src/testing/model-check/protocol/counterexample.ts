@@ -1,0 +1,180 @@
+import type { JsonEvent } from '../../../../machines/operations.ts';
+import { withoutConsole } from '../../../host/virtual-globals.ts';
+import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import type { TraceSink } from '../../../trace/format.ts';
+import { Tracer } from '../../../trace/tracer.ts';
+import { isSame } from '../digest.ts';
+import type { Miss } from './calm-run.ts';
+import type { Beginning, Local, ProtocolModel, Transition, World } from './model.ts';
+import type { Message, Process } from './processes.ts';
+import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
+import type { Path } from './search.ts';
+
+/** A path with the first state, and the state after each transition. */
+export type Run = Path & { readonly worlds: readonly World[] };
+
+/** `miss` is the run without faults that follows, if the property is about liveness. */
+export type Counterexample = { readonly property: string; readonly run: Run; readonly miss: Miss | null };
+
+/** A step of a counterexample, as JSON. */
+export type ProtocolStep = {
+  /** A node or a service. */
+  readonly actor: string;
+  /** The body of a message with `src`, or `actorum.timer`, `actorum.crash` or `actorum.start`. */
+  readonly event: JsonEvent;
+  /** What the clock, `Math.random()` or a service has returned. */
+  readonly choices?: readonly { readonly source: string; readonly value: number }[];
+};
+
+/** A step of the search or of a calm run. */
+export type Happening = Pick<Transition, 'cause' | 'reaction'> & { readonly before: ProcessState };
+
+/** A run that neither ends nor repeats is shown up to here. */
+const SHOWN_CALM_STEPS = 24;
+
+export function happeningOf({ cause, reaction, from }: Transition): Happening {
+  return { cause, reaction, before: from.state };
+}
+
+/** The parts of a counterexample. A start is a step only if it has made a choice. */
+export function listHappenings({ run, miss }: Counterexample) {
+  const starts = run.beginning.starts.filter(({ reaction }) => reaction?.choices.length);
+  const calm = (miss?.steps ?? []).map((reaction) => ({
+    cause: reaction.input,
+    reaction,
+    before: reaction.before,
+  }));
+  const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? calm.length : SHOWN_CALM_STEPS);
+  return {
+    history: [...starts, ...run.transitions].map(happeningOf),
+    calm: calm.slice(0, end),
+    loop: miss?.loopStart == null ? [] : calm.slice(end),
+  };
+}
+
+export function toStep(model: ProtocolModel, { cause, reaction, before }: Happening): ProtocolStep {
+  const actor = model.reactions.cluster.nodes[before.process] ?? (cause as Message).dest;
+  const event =
+    cause.type === 'message'
+      ? { ...cause.body, src: cause.src }
+      : { ...cause, type: `actorum.${cause.type}` };
+  const choices = (reaction?.choices ?? []).map(({ source, value }) => ({ source, value }));
+  return { actor, event, ...(choices.length > 0 && { choices }) };
+}
+
+/** Takes the steps of a trace; null if one of them is not possible. */
+export function followSteps(model: ProtocolModel, steps: readonly ProtocolStep[]): Run | null {
+  const starts = steps.filter(({ event }) => event.type === 'actorum.start');
+  for (const beginning of model.listBeginnings()) {
+    if (!starts.every((step) => beginning.starts.some((start) => matches(model, start, step)))) continue;
+    const run = follow(model, beginning, steps.slice(starts.length));
+    return run.transitions.length === steps.length - starts.length ? run : null;
+  }
+  return null;
+}
+
+function matches(model: ProtocolModel, transition: Transition, step: ProtocolStep): boolean {
+  return isSame(toStep(model, happeningOf(transition)), step);
+}
+
+/** Takes those of the steps that are possible when their turn comes, until a chart fails. */
+function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): Run {
+  const transitions: Transition[] = [];
+  const worlds = [beginning.world];
+  if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
+  for (const step of steps) {
+    const world = worlds.at(-1) as World;
+    const inbox = [...world.duplicable].filter(({ dest }) => dest === step.actor);
+    const possible = model.listTransitions(world.locals[model.indexOf(step.actor)] as Local, inbox);
+    const transition = possible.find((one) => matches(model, one, step));
+    const next = transition && model.apply(world, transition);
+    if (!next) continue;
+    transitions.push(transition);
+    worlds.push(next);
+    if (transition.effect?.error) break;
+  }
+  return { beginning, transitions, worlds };
+}
+
+/**
+ * Removes steps, with the later ones that they have enabled, until each remaining step is needed (Zeller and
+ * Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). Another run may still be shorter.
+ */
+export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => boolean): Run {
+  const retake = (transitions: readonly Transition[]) =>
+    follow(
+      model,
+      path.beginning,
+      transitions.map((one) => toStep(model, happeningOf(one))),
+    );
+  let run = retake(path.transitions);
+  if (!fails(run))
+    throw new Nondeterminism(
+      'a property is not deterministic, because the same state gave two results; read only its arguments',
+    );
+  for (let before = Number.POSITIVE_INFINITY; run.transitions.length < before; ) {
+    before = run.transitions.length;
+    for (let index = before - 1; index >= 0; index -= 1) {
+      const shorter = retake(run.transitions.toSpliced(index, 1));
+      if (shorter.transitions.length < run.transitions.length && fails(shorter)) run = shorter;
+    }
+  }
+  return run;
+}
+
+/** The steps of a history that deliver a duplicate, and the messages that it leaves undelivered. */
+export function tallyMessages({ beginning, transitions }: Run) {
+  const undelivered = beginning.starts.flatMap(({ reaction }) => reaction?.sent ?? []);
+  const duplicates: Message[] = [];
+  for (const { cause, reaction } of transitions) {
+    if (cause.type === 'message' && !isClient(cause.src)) {
+      if (undelivered.includes(cause)) undelivered.splice(undelivered.indexOf(cause), 1);
+      else duplicates.push(cause);
+    }
+    undelivered.push(...(reaction?.sent ?? []));
+  }
+  return { duplicates, undelivered: undelivered.filter(({ dest }) => !isClient(dest)) };
+}
+
+/** A check has no time, so a recorded trace gives each step this long. */
+const STEP_MS = 10;
+
+/** Plays a counterexample on new actors, and records it for the inspector. */
+export function recordTrace(
+  model: ProtocolModel,
+  found: Counterexample,
+  verdict: string,
+  sink: TraceSink,
+): void {
+  let nowMs = 0;
+  const tracer = new Tracer(sink, () => nowMs);
+  const processes: Process[] = [];
+  const ids = new Map<Message, number>();
+  const { history, calm, loop } = listHappenings(found);
+  const later = [...history.filter(({ cause }) => cause.type !== 'start'), ...calm, ...loop];
+
+  function perform(node: string, reaction: Reaction): void {
+    const { before, input, sent } = reaction;
+    if (input.type === 'start') processes[before.process] = model.reactions.createProcess(before);
+    const step = withoutConsole(() => processes[before.process]?.step(input, repeatChoices(reaction)));
+    for (const transition of step?.transitions ?? []) tracer.step(node, transition);
+    for (const message of sent) {
+      ids.set(message, tracer.sent(message.src, message.dest, message.body));
+      if (isClient(message.dest)) tracer.received(ids.get(message) as number);
+    }
+  }
+
+  for (const happening of [...found.run.beginning.starts.map(happeningOf), ...later]) {
+    const { cause, reaction } = happening;
+    const { actor } = toStep(model, happening);
+    if (cause.type !== 'start') nowMs += STEP_MS;
+    if (cause.type === 'message')
+      tracer.received(ids.get(cause) ?? tracer.sent(cause.src, cause.dest, cause.body));
+    if (cause.type === 'crash') {
+      tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
+      if (cause.restarts) tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
+    }
+    if (reaction?.error === null) perform(actor, reaction);
+  }
+  tracer.verdict('illegal', verdict);
+}

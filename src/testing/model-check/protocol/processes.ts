@@ -1,0 +1,173 @@
+import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import type { JsonEvent } from '../../../../machines/operations.ts';
+import type { Readings } from '../../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import { type Cause, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
+import { fmix32 } from '../../../util/hash.ts';
+import { workloadOf } from '../../scenario/protocol.ts';
+import { createServices, type Service } from '../../workloads/services.ts';
+import { type Capture, capture, identify } from './capture.ts';
+import { fingerprint, type Interned } from './tables.ts';
+
+/** The running processes of a check: one for each node, and one for all services. The search makes their choices. */
+
+export type Message = Interned & {
+  readonly type: 'message';
+  readonly src: string;
+  readonly dest: string;
+  readonly body: JsonEvent;
+};
+export type Input = Message | { readonly type: 'timer'; readonly name: string } | { readonly type: 'start' };
+
+/** Decides what a source such as `Math.random()` returns. The search tries each of the options. */
+export type Choose = (source: string, options: readonly number[]) => number;
+
+/** The state of a process between two steps. Equal keys mean equal behaviour. */
+export type Observation = {
+  readonly key: string;
+  /** Empty for the services. */
+  readonly snapshots: Capture['snapshots'];
+  /** What a crash leaves of a node. */
+  readonly survivor: Survivor;
+};
+
+/** The counters go on after a crash, so that no id is used twice. */
+type Survivor = { readonly stored: string; readonly calls: number; readonly draws: number };
+export const NEW_NODE: Survivor = { stored: '{}', calls: 0, draws: 0 };
+
+export type Process = {
+  /** `isIdle` says that the state is certainly unchanged. */
+  step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
+  observe(): Observation;
+};
+
+const UPTIMES_MS = [0, 60_000, 3_600_000];
+
+/** The values among which a reading is chosen. The wall clock may go back, as after a correction. */
+export const READINGS = {
+  'Math.random()': [0.0001, 0.5, 0.9999],
+  'Date.now()': UPTIMES_MS.map((ms) => 1_700_000_000_000 + ms),
+  'performance.now()': UPTIMES_MS,
+} as const;
+
+/** Further random numbers of one step are fixed. Otherwise a loop that draws until it succeeds would never end. */
+export const MAX_RANDOM_CHOICES = 4;
+/** Far above the ids that a chart counts by hand. */
+const FIRST_CALL_ID = 1_000_000;
+
+export function rootOf({ snapshots }: Observation): AnyMachineSnapshot {
+  return snapshots.get(ROOT) as AnyMachineSnapshot;
+}
+
+export type Cluster = {
+  readonly protocol: ProtocolDefinition;
+  readonly nodes: readonly string[];
+  /** The states and the types of events that any node has seen. */
+  readonly reached: Set<AnyStateNode | string>;
+};
+
+export class NodeProcess implements Process {
+  readonly #actor: NodeActor;
+  readonly #index: number;
+  readonly #startup: Cause[];
+  #draws: number;
+  #uptimeMs = 0;
+
+  constructor({ protocol, nodes, reached }: Cluster, index: number, { stored, calls, draws }: Survivor) {
+    this.#actor = new NodeActor(protocol, { isStrict: true, reached });
+    this.#index = index;
+    this.#draws = draws;
+    const input = { id: nodes[index] as string, nodes, stored: JSON.parse(stored) };
+    this.#startup = [{ type: 'start', input, lastCallId: FIRST_CALL_ID + calls }];
+    const setup = protocol.workload && (workloadOf(protocol).setup?.(nodes) as JsonEvent | undefined);
+    if (setup) this.#startup.push({ type: 'message', src: 'c0', body: { ...setup, msg_id: 1 } });
+  }
+
+  step(input: Input, choose: Choose) {
+    const read = this.#createReadings(choose);
+    if (input.type === 'start') {
+      const steps = this.#startup.map((cause) => this.#actor.step(cause, read));
+      return {
+        sent: steps.flatMap(({ sent }) => sent).filter(({ dest }) => dest !== 'c0'),
+        timers: new Map(steps.flatMap(({ timers }) => [...timers])),
+        transitions: steps.flatMap(({ transitions }) => transitions),
+        isIdle: false,
+      };
+    }
+    const { snapshot, actors } = this.#actor;
+    const isAlone = actors.size === 1;
+    const { sent, timers, transitions, readings } = this.#actor.step(input, read);
+    const isIdle = isAlone && this.#actor.snapshot === snapshot && timers.size + readings.length === 0;
+    return { sent, timers, transitions, isIdle };
+  }
+
+  observe(): Observation {
+    const actor = this.#actor;
+    actor.takeDurableChanges();
+    const fields = [...actor.stored].map(([name, json]) => `${JSON.stringify(name)}:${json}`);
+    const survivor = { stored: `{${fields}}`, calls: actor.lastCallId - FIRST_CALL_ID, draws: this.#draws };
+    const { snapshots, pending } = capture(actor);
+    const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];
+    const actors = [...snapshots].map(([path, snapshot]) => [path, identify(snapshot)]);
+    return { key: fingerprint([counters, actors, pending]), snapshots, survivor };
+  }
+
+  /** The readings of one step, during which the clocks stand still. */
+  #createReadings(choose: Choose): Readings {
+    let wallMs: number | undefined;
+    let uptimeMs: number | undefined;
+    let randomNumbers = 0;
+    return (source) => {
+      switch (source) {
+        case 'Date.now()':
+          wallMs ??= choose(source, READINGS[source]);
+          return wallMs;
+        case 'performance.now()':
+          uptimeMs ??= choose(
+            source,
+            READINGS[source].filter((ms) => ms >= this.#uptimeMs),
+          );
+          this.#uptimeMs = uptimeMs;
+          return uptimeMs;
+        case 'Math.random()':
+          randomNumbers += 1;
+          return randomNumbers <= MAX_RANDOM_CHOICES
+            ? choose(source, READINGS[source])
+            : scatter(randomNumbers);
+        case 'crypto':
+          this.#draws += 1;
+          return scatter(this.#index * 2 ** 24 + this.#draws);
+      }
+    };
+  }
+}
+
+/** Maps distinct 32-bit integers to distinct numbers in [0, 1). */
+function scatter(integer: number): number {
+  return (fmix32(integer) >>> 0) / 2 ** 32;
+}
+
+/** The services of `sim` and `test`, with a choice in place of each random decision. */
+export class ServicesProcess implements Process {
+  #choose: (options: number) => number = () => 0;
+  readonly #services = createServices({
+    below: (options) => this.#choose(options),
+    chance: () => this.#choose(2) === 1,
+  });
+
+  step(input: Input, choose: Choose) {
+    const step = { sent: [] as Step['sent'], timers: new Map(), transitions: [], isIdle: false };
+    if (input.type !== 'message') return step;
+    const { src, dest, body } = input;
+    this.#choose = (options) => (options === 1 ? 0 : choose(dest, [...Array(options).keys()]));
+    const reply = (this.#services.get(dest) as Service)(src, body) as JsonEvent;
+    const id = body.msg_id === undefined ? {} : { in_reply_to: body.msg_id };
+    step.sent.push({ type: 'send', dest: src, body: { ...reply, ...id } });
+    return step;
+  }
+
+  observe(): Observation {
+    const states = [...this.#services.values()].map((service) => service.readState());
+    return { key: fingerprint(states), snapshots: new Map(), survivor: NEW_NODE };
+  }
+}

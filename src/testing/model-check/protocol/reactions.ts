@@ -1,0 +1,221 @@
+import type { JsonEvent } from '../../../../machines/operations.ts';
+import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import { ChartError } from '../../../maelstrom/protocol/values.ts';
+import { checkReply } from './clients.ts';
+import {
+  type Choose,
+  type Cluster,
+  type Input,
+  type Message,
+  NEW_NODE,
+  NodeProcess,
+  type Observation,
+  type Process,
+  ServicesProcess,
+} from './processes.ts';
+import { type Interned, memoize } from './tables.ts';
+
+/**
+ * What each input does to each state of a process, computed once. A running actor cannot be copied, so a state is
+ * reached again by replaying the inputs of that process on a new one (Godefroid, "Model Checking for Programming
+ * Languages using VeriSoft", 1997). That is cheap, because most states of a cluster combine known states of its nodes.
+ */
+
+export type ProcessState = Interned &
+  Observation & {
+    /** The index of the node. The services come after the nodes. */
+    readonly process: number;
+    /** The last step of the shortest known way from a start, and the length of that way. */
+    origin: Reaction | null;
+    depth: number;
+    readonly reactions: Map<Input, Decision>;
+  };
+
+export type Choice = { readonly source: string; readonly options: readonly number[]; readonly value: number };
+
+export type Reaction = {
+  readonly before: ProcessState;
+  readonly input: Input;
+  readonly choices: readonly Choice[];
+  readonly after: ProcessState;
+  readonly sent: readonly Message[];
+  readonly timers: ReadonlyMap<string, number | null>;
+  /** Why the chart has failed in this step. */
+  readonly error: string | null;
+};
+
+/** A decision tree over the choices of one step. */
+type Decision = Reaction | (Omit<Choice, 'value'> & { readonly branches: Map<number, Decision> });
+
+/** The same inputs and choices gave two results. */
+export class Nondeterminism extends Error {}
+
+export const START: Input = { type: 'start' };
+const NO_EFFECTS = { sent: [], timers: new Map<string, null>() } as const;
+/** So many processes stay alive in their latest states, where they save a replay. */
+const MAX_LIVE = 500;
+/** For each type of input, so many steps are repeated at the end. */
+const SAMPLES = 20;
+
+export class Reactions {
+  readonly cluster: Cluster;
+  readonly states = new Map<string, ProcessState>();
+  readonly messages = new Map<string, Message>();
+  /** The sources of all choices so far. */
+  readonly sources = new Set<string>();
+  readonly #timers = new Map<string, Input>();
+  readonly #live = new Map<ProcessState, Process>();
+  readonly #samples = new Map<string, Reaction[]>();
+  readonly #onStep: (isNew: boolean) => void;
+
+  /** @param onStep called before each step. It may throw, to end the search */
+  constructor(cluster: Cluster, onStep: (isNew: boolean) => void) {
+    this.cluster = cluster;
+    this.#onStep = onStep;
+  }
+
+  message(src: string, dest: string, body: JsonEvent): Message {
+    const create = (): Message => ({ type: 'message', id: this.messages.size, src, dest, body });
+    return memoize(this.messages, JSON.stringify([src, dest, body]), create);
+  }
+
+  timer(name: string): Input {
+    return memoize(this.#timers, name, () => ({ type: 'timer', name }));
+  }
+
+  /** The state of a process that has not started yet, or that has crashed. It takes only `START`. */
+  stopped(process: number, survivor = NEW_NODE): ProcessState {
+    return this.#intern(process, {
+      key: JSON.stringify([process, survivor]),
+      snapshots: new Map(),
+      survivor,
+    });
+  }
+
+  createProcess({ process, survivor }: ProcessState): Process {
+    if (process === this.cluster.nodes.length) return new ServicesProcess();
+    return new NodeProcess(this.cluster, process, survivor);
+  }
+
+  /** The reactions for all combinations of choices. */
+  listAll(state: ProcessState, input: Input, prefix: readonly number[] = []): Reaction[] {
+    let made = 0;
+    const first = this.react(state, input, (_, options) => prefix[made++] ?? (options[0] as number));
+    const next = first.choices[prefix.length];
+    return next?.options.flatMap((value) => this.listAll(state, input, [...prefix, value])) ?? [first];
+  }
+
+  /** The reaction for the choices that `choose` makes. */
+  react(state: ProcessState, input: Input, choose: Choose): Reaction {
+    const made: number[] = [];
+    let known = state.reactions.get(input);
+    while (known !== undefined && 'branches' in known) {
+      made.push(choose(known.source, known.options));
+      known = known.branches.get(made.at(-1) as number);
+    }
+    this.#onStep(known === undefined);
+    if (known !== undefined) return known;
+    const reaction = this.#run(state, input, (source, options) => made.shift() ?? choose(source, options));
+    this.#remember(reaction);
+    return reaction;
+  }
+
+  /**
+   * Repeats these reactions and some early ones. A variable outside the context has probably changed since.
+   * @throws Nondeterminism
+   */
+  verify(reactions: readonly Reaction[]): void {
+    for (const expected of [...this.#samples.values(), reactions].flat()) {
+      const { after, sent, error } = this.#run(expected.before, expected.input, repeatChoices(expected));
+      const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
+      if (after !== expected.after || error !== expected.error || idsOf(sent) !== idsOf(expected.sent))
+        throw this.#blame(expected);
+    }
+  }
+
+  #run(before: ProcessState, input: Input, choose: Choose): Reaction {
+    const process = this.#live.get(before) ?? this.#replay(before);
+    const choices: Choice[] = [];
+    try {
+      const step = process.step(input, (source, options) => {
+        const value = choose(source, options);
+        choices.push({ source, options, value });
+        return value;
+      });
+      const after = step.isIdle ? before : this.#intern(before.process, process.observe());
+      const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
+      const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
+      for (const message of sent) if (isClient(message.dest)) checkReply(this.cluster.protocol, message);
+      if (after !== before) this.#live.delete(before);
+      if (this.#live.size >= MAX_LIVE) this.#live.clear();
+      this.#live.set(after, process);
+      const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
+      return { before, input, choices, after, sent, timers, error: null };
+    } catch (error) {
+      if (!(error instanceof ChartError)) throw error;
+      this.#live.delete(before);
+      return { before, input, choices, after: before, ...NO_EFFECTS, error: error.message };
+    }
+  }
+
+  #replay(state: ProcessState): Process {
+    const history: Reaction[] = [];
+    for (let at = state.origin; at !== null; at = at.before.origin) history.push(at);
+    const process = this.createProcess(history.at(-1)?.before ?? state);
+    if (state.origin === null) return process;
+    try {
+      for (const reaction of history.reverse()) process.step(reaction.input, repeatChoices(reaction));
+      if (process.observe().key === state.key) return process;
+    } catch (error) {
+      if (!(error instanceof ChartError)) throw error;
+    }
+    throw this.#blame(state.origin);
+  }
+
+  #intern(process: number, observation: Observation): ProcessState {
+    return memoize(this.states, observation.key, () => ({
+      ...observation,
+      id: this.states.size,
+      process,
+      origin: null,
+      depth: 0,
+      reactions: new Map(),
+    }));
+  }
+
+  #remember(reaction: Reaction): void {
+    const { before, input, choices, after } = reaction;
+    if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
+      after.origin = reaction;
+      after.depth = before.depth + 1;
+    }
+    let table: Map<unknown, Decision> = before.reactions;
+    let key: unknown = input;
+    for (const { source, options, value } of choices) {
+      this.sources.add(source);
+      const decision = memoize(table, key, () => ({ source, options, branches: new Map() }));
+      if (!('branches' in decision)) throw this.#blame(reaction);
+      table = decision.branches;
+      key = value;
+    }
+    table.set(key, reaction);
+    const samples = memoize(this.#samples, nameOf(input), () => []);
+    if (samples.length < SAMPLES) samples.push(reaction);
+  }
+
+  #blame({ before, input }: Reaction): Nondeterminism {
+    return new Nondeterminism(
+      `${this.cluster.nodes[before.process]}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context`,
+    );
+  }
+}
+
+/** Makes the choices of a reaction once more. */
+export function repeatChoices({ choices }: Reaction): Choose {
+  let made = 0;
+  return (_, options) => choices[made++]?.value ?? (options[0] as number);
+}
+
+function nameOf(input: Input): string {
+  return input.type === 'message' ? `event "${input.body.type}"` : `a ${input.type}`;
+}

@@ -1,0 +1,62 @@
+import { min } from 'd3-array';
+
+/**
+ * What is known about the due times of one node's timers, as a difference bound matrix (Dill, "Timing Assumptions and
+ * Verification of Finite-State Concurrent Systems", 1989). Any amount of time may pass between two steps, as in a paused
+ * process. But a timer never fires early, and never before one that is due earlier. Of two that are due together, the
+ * older one fires first. The timers are listed by age, and times are whole milliseconds.
+ */
+export type Zone = readonly {
+  readonly name: string;
+  /** The longest time until it is due. */
+  readonly remainingMs: number;
+  /** For each timer of the zone, how much later than that one it can be due. */
+  readonly lagsMs: readonly number[];
+}[];
+
+/** The zone at the moment when a timer fires; null if another one must fire first. */
+export function fireTimer(zone: Zone, fired: number): Zone | null {
+  const marginOf = (other: number) => (other < fired ? 1 : 0);
+  if (zone.some(({ lagsMs }, i) => (lagsMs[fired] as number) < marginOf(i))) return null;
+  // The fired timer is due first, so each bound on another timer also bounds it.
+  const ownLagsMs = zone.map(
+    (_, j) => min(zone, ({ lagsMs }, i) => (lagsMs[j] as number) - marginOf(i)) as number,
+  );
+  return zone.map(({ name, remainingMs, lagsMs }) => {
+    const behindMs = lagsMs[fired] as number;
+    return {
+      name,
+      remainingMs: Math.min(remainingMs, behindMs),
+      lagsMs: lagsMs.map((lagMs, j) => Math.min(lagMs, behindMs + (ownLagsMs[j] as number))),
+    };
+  });
+}
+
+/** @param changes the delays of the timers that a step has set; null for those that it has ended */
+export function updateTimers(zone: Zone, changes: ReadonlyMap<string, number | null>): Zone {
+  if (changes.size === 0) return zone;
+  const isKept = zone.map(({ name }) => !changes.has(name));
+  const kept = zone.filter((_, i) => isKept[i]);
+  const started = [...changes].flatMap(([name, delayMs]) =>
+    delayMs === null
+      ? []
+      : { name, remainingMs: Math.ceil(delayMs), lagsMs: zone.map(() => Number.POSITIVE_INFINITY) },
+  );
+  return [...kept, ...started].map(({ name, remainingMs, lagsMs }) => ({
+    name,
+    remainingMs,
+    lagsMs: [
+      ...lagsMs.filter((_, i) => isKept[i]),
+      ...started.map((other) => remainingMs - other.remainingMs),
+    ],
+  }));
+}
+
+/** Whether `outer` has the same timers, and allows all due times that `inner` does. */
+export function includesZone(outer: Zone, inner: Zone): boolean {
+  return inner.every(({ name, remainingMs, lagsMs }, i) => {
+    const wider = outer[i];
+    if (wider?.name !== name || wider.remainingMs < remainingMs) return false;
+    return lagsMs.every((lagMs, j) => lagMs <= (wider.lagsMs[j] as number));
+  });
+}

@@ -1,3 +1,0 @@
-import { searchInThread } from './threads.ts';
-
-await searchInThread();
