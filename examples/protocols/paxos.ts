@@ -1,5 +1,5 @@
-import { type ProtocolInput, protocol, type SendEvent } from 'actorum/protocol';
-import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
+import { nodeTypes, protocol, type ReplyTo, type Requests, reply, send } from 'actorum/protocol';
+import { assertEvent, assign, enqueueActions, setup } from 'xstate';
 
 /**
  * A linearizable register for each key (Rystsov, "CASPaxos: Replicated State Machines without logs", 2018). The states
@@ -10,12 +10,8 @@ const FORGETS = Boolean(process.env.BUG);
 type Proposal = { ballot: number; value: number | null };
 /** What an acceptor knows of one key. */
 type Slot = { promised: number; accepted: Proposal };
-type Request = { src: string; msg_id: number; key: number } & (
-  | { type: 'read' }
-  | { type: 'write'; value: number }
-  | { type: 'cas'; from: number; to: number }
-);
-type Message = { src: string; key: number; ballot: number } & (
+type Request = Requests['lin-kv'];
+type Message = { key: number; ballot: number } & (
   | { type: 'prepare' }
   | { type: 'promise'; accepted: Proposal }
   | { type: 'accept'; value: number | null }
@@ -41,30 +37,17 @@ function slotOf({ slots }: Context, key: number): Slot {
   return slots[key] ?? { promised: 0, accepted: NOTHING };
 }
 
-function send(dest: string, body: SendEvent['body']): SendEvent {
-  return { type: 'send', dest, body };
-}
-
-function reply({ src, msg_id }: Request, body: SendEvent['body']): SendEvent {
-  return send(src, { ...body, in_reply_to: msg_id });
-}
-
-/** The register's next value, and the answer to the client. */
-function apply(request: Request, value: number | null) {
-  if (request.type === 'write') return { value: request.value, answer: { type: 'write_ok' } };
-  if (value === null) return { value, answer: { type: 'error', code: ERROR.missingKey } };
-  if (request.type === 'read') return { value, answer: { type: 'read_ok', value } };
-  if (request.from !== value) return { value, answer: { type: 'error', code: ERROR.wrongValue } };
-  return { value: request.to, answer: { type: 'cas_ok' } };
+/** The register's next value, and the reply to the client. */
+function apply(request: Request, value: number | null): { value: number | null; result: ReplyTo<Request> } {
+  if (request.type === 'write') return { value: request.value, result: { type: 'write_ok' } };
+  if (value === null) return { value, result: { type: 'error', code: ERROR.missingKey } };
+  if (request.type === 'read') return { value, result: { type: 'read_ok', value } };
+  if (request.from !== value) return { value, result: { type: 'error', code: ERROR.wrongValue } };
+  return { value: request.to, result: { type: 'cas_ok' } };
 }
 
 const node = setup({
-  types: {
-    context: {} as Context,
-    input: {} as ProtocolInput<Context>,
-    emitted: {} as SendEvent,
-    events: {} as Request | Message,
-  },
+  types: nodeTypes<'lin-kv', Context, Message>(),
   guards: {
     isNotOutbid: ({ context, event }) =>
       'ballot' in event && event.ballot >= slotOf(context, event.key).promised,
@@ -78,7 +61,7 @@ const node = setup({
       const { src, key, ballot } = event;
       const { accepted } = slotOf(context, key);
       enqueue.assign({ slots: { ...context.slots, [key]: { promised: ballot, accepted } } });
-      enqueue.emit(send(src, { type: 'promise', key, ballot, accepted }));
+      enqueue(send(src, { type: 'promise', key, ballot, accepted }));
     }),
     accept: enqueueActions(({ context, event, enqueue }) => {
       assertEvent(event, 'accept');
@@ -86,7 +69,7 @@ const node = setup({
       enqueue.assign({
         slots: { ...context.slots, [key]: { promised: ballot, accepted: { ballot, value } } },
       });
-      enqueue.emit(send(src, { type: 'accepted', key, ballot }));
+      enqueue(send(src, { type: 'accepted', key, ballot }));
     }),
     sendPrepare: enqueueActions(({ context, event, enqueue }) => {
       assertEvent(event, ['read', 'write', 'cas']);
@@ -94,7 +77,7 @@ const node = setup({
       const highest = Math.max(context.ballot, slotOf(context, event.key).promised);
       const ballot = (Math.floor(highest / nodes.length) + 1) * nodes.length + nodes.indexOf(id);
       enqueue.assign({ request: event, ballot });
-      for (const dest of nodes) enqueue.emit(send(dest, { type: 'prepare', key: event.key, ballot }));
+      enqueue(send(nodes, { type: 'prepare', key: event.key, ballot }));
     }),
     adoptLatest: assign(({ context, event }) => {
       assertEvent(event, 'promise');
@@ -103,18 +86,16 @@ const node = setup({
     sendAccept: enqueueActions(({ context: { nodes, request, ballot, latest }, enqueue }) => {
       if (request === null) return;
       const { value } = apply(request, latest.value);
-      for (const dest of nodes) enqueue.emit(send(dest, { type: 'accept', key: request.key, ballot, value }));
+      enqueue(send(nodes, { type: 'accept', key: request.key, ballot, value }));
     }),
-    answer: enqueueActions(({ context: { request, latest }, enqueue }) => {
-      if (request !== null) enqueue.emit(reply(request, apply(request, latest.value).answer));
+    complete: enqueueActions(({ context: { request, latest }, enqueue }) => {
+      if (request !== null) enqueue(reply(request, apply(request, latest.value).result));
     }),
-    fail: enqueueActions(({ context: { request }, enqueue }, code: number) => {
-      if (request !== null) enqueue.emit(reply(request, { type: 'error', code }));
-    }),
-    refuse: emit(({ event }) => {
-      assertEvent(event, ['read', 'write', 'cas']);
-      return reply(event, { type: 'error', code: ERROR.unavailable });
-    }),
+    fail: reply(
+      ({ context }) => context.request,
+      (_, code: number) => ({ type: 'error', code }),
+    ),
+    refuse: reply({ type: 'error', code: ERROR.unavailable }),
     countVote: assign({ votes: ({ context, event }) => [...context.votes, event.src].sort() }),
     clearVotes: assign({ votes: [] }),
     clearRequest: assign({ request: null, latest: NOTHING }),
@@ -152,7 +133,7 @@ const node = setup({
       entry: 'sendAccept',
       exit: 'clearVotes',
       on: { accepted: { guard: 'isNewVote', actions: 'countVote' } },
-      always: { guard: 'hasMajority', target: 'idle', actions: 'answer' },
+      always: { guard: 'hasMajority', target: 'idle', actions: 'complete' },
       after: { 300: { target: 'idle', actions: { type: 'fail', params: ERROR.timeout } } },
     },
   },

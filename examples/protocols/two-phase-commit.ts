@@ -6,7 +6,7 @@ import {
   type SendEvent,
   sometimes,
 } from 'actorum/protocol';
-import { assign, emit, enqueueActions, setup } from 'xstate';
+import { assign, setup } from 'xstate';
 
 /**
  * Two-phase commit of one transaction (Gray, "Notes on Data Base Operating Systems", 1978). The node that gets `begin`
@@ -16,15 +16,12 @@ const COUNTS_DUPLICATES = Boolean(process.env.BUG);
 
 type Phase = 'working' | 'collecting' | 'prepared' | 'committed' | 'aborted';
 type Context = { peers: string[]; votes: string[]; phase: Phase };
-type Type = 'begin' | 'prepare' | 'yes' | 'inquire' | 'commit' | 'abort';
+type Message = { type: 'begin' | 'prepare' | 'yes' | 'inquire' | 'commit' | 'abort' };
+
+const peers = ({ context }: { context: Context }) => context.peers;
 
 const node = setup({
-  types: {
-    context: {} as Context,
-    input: {} as ProtocolInput<Context>,
-    emitted: {} as SendEvent,
-    events: {} as { type: Type; src: string; msg_id?: number },
-  },
+  types: nodeTypes<never, Context, Message>(),
   guards: {
     was: ({ context }, phase: Phase) => context.phase === phase,
     isNewVote: ({ context, event }) => COUNTS_DUPLICATES || !context.votes.includes(event.src),
@@ -33,14 +30,6 @@ const node = setup({
   actions: {
     store: assign((_, phase: Phase) => ({ phase })),
     countVote: assign({ votes: ({ context, event }) => [...context.votes, event.src].sort() }),
-    reply: emit(({ event }, type: Type | 'begin_ok') => ({
-      type: 'send',
-      dest: event.src,
-      body: { type, in_reply_to: event.msg_id },
-    })),
-    tellPeers: enqueueActions(({ context, enqueue }, type: Type) => {
-      for (const dest of context.peers) enqueue.emit({ type: 'send', dest, body: { type } });
-    }),
   },
 }).createMachine({
   id: 'two-phase-commit',
@@ -63,35 +52,30 @@ const node = setup({
     working: {
       description: 'Until it has voted, a node may abort on its own.',
       on: {
-        begin: { target: 'collecting', actions: { type: 'reply', params: 'begin_ok' } },
-        prepare: { target: 'prepared', actions: { type: 'reply', params: 'yes' } },
+        begin: { target: 'collecting', actions: reply({ type: 'begin_ok' }) },
+        prepare: { target: 'prepared', actions: reply({ type: 'yes' }) },
       },
       after: { 5000: 'aborted' },
     },
     collecting: {
-      entry: [
-        { type: 'store', params: 'collecting' },
-        { type: 'tellPeers', params: 'prepare' },
-      ],
+      entry: [{ type: 'store', params: 'collecting' }, send(peers, { type: 'prepare' })],
       on: { yes: { guard: 'isNewVote', actions: 'countVote' } },
-      always: { guard: 'allVotedYes', target: 'committed', actions: { type: 'tellPeers', params: 'commit' } },
-      after: { 1000: { target: 'aborted', actions: { type: 'tellPeers', params: 'abort' } } },
+      always: { guard: 'allVotedYes', target: 'committed', actions: send(peers, { type: 'commit' }) },
+      after: { 1000: { target: 'aborted', actions: send(peers, { type: 'abort' }) } },
     },
     prepared: {
       description: 'After its vote, a node must wait for the decision. Any peer may know it.',
       entry: { type: 'store', params: 'prepared' },
       on: { commit: 'committed', abort: 'aborted' },
-      after: {
-        2000: { target: 'prepared', reenter: true, actions: { type: 'tellPeers', params: 'inquire' } },
-      },
+      after: { 2000: { target: 'prepared', reenter: true, actions: send(peers, { type: 'inquire' }) } },
     },
     committed: {
       entry: { type: 'store', params: 'committed' },
-      on: { inquire: { actions: { type: 'reply', params: 'commit' } } },
+      on: { inquire: { actions: reply({ type: 'commit' }) } },
     },
     aborted: {
       entry: { type: 'store', params: 'aborted' },
-      on: { inquire: { actions: { type: 'reply', params: 'abort' } } },
+      on: { inquire: { actions: reply({ type: 'abort' }) } },
     },
   },
 });

@@ -208,7 +208,7 @@ describe('the tutorial', () => {
     // Each candidate wins with its own vote, before it has asked anybody.
     const file = save(
       'hasty.mjs',
-      source.replace('> context.nodes.length / 2', '> 0').replace("entry: 'askForVotes',", ''),
+      source.replace('> context.nodes.length / 2', '> 0').replace(/entry: send.*/, ''),
     );
     const result = await test(`${file} --nodes n1,n2 --time-limit 1 --trace run.jsonl`);
     expect(result).toMatchObject(ending(1, 'The states are: n1 leader, n2 leader'));

@@ -1,0 +1,184 @@
+import { always, eventually, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
+import { assertEvent, assign, enqueueActions, raise, setup } from 'xstate';
+
+/**
+ * Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014, figure 2). Only the leader
+ * serves clients, and reads go through the log. With BUG=1, a node also votes for a candidate whose log is behind.
+ */
+const IGNORES_LOGS = Boolean(process.env.BUG);
+
+type Entry = { term: number; request: Requests['lin-kv'] };
+type Message = { term: number } & (
+  | { type: 'request_vote'; lastTerm: number; length: number }
+  | { type: 'vote' }
+  | { type: 'append'; prefix: number; entries: Entry[] }
+  | { type: 'appended'; length: number }
+);
+type Context = {
+  id: string;
+  peers: string[];
+  term: number;
+  votedFor: string | null;
+  log: Entry[];
+  /** The number of entries that this node has applied as a leader, and the registers after them. */
+  committed: number;
+  values: Record<number, number>;
+  votes: string[];
+  /** How many of the leader's entries each peer is known to have. */
+  matched: Record<string, number>;
+};
+
+const ERROR = { unavailable: 11, missingKey: 20, wrongValue: 22 };
+
+/** The term of the last entry among the first `length`. */
+function termAt(log: Entry[], length = log.length): number {
+  return log[length - 1]?.term ?? 0;
+}
+
+/** Applies a request to the registers, and returns its reply. */
+function apply(values: Context['values'], request: Entry['request']) {
+  const value = values[request.key];
+  if (request.type === 'write') {
+    values[request.key] = request.value;
+    return { type: 'write_ok' } as const;
+  }
+  if (value === undefined) return { type: 'error', code: ERROR.missingKey } as const;
+  if (request.type === 'read') return { type: 'read_ok', value } as const;
+  if (request.from !== value) return { type: 'error', code: ERROR.wrongValue } as const;
+  values[request.key] = request.to;
+  return { type: 'cas_ok' } as const;
+}
+
+const node = setup({
+  types: nodeTypes<'lin-kv', Context, Message>(),
+  delays: { electionTimeout: () => 400 + 400 * Math.random() },
+  guards: {
+    hasNewerTerm: ({ context, event }) => 'term' in event && event.term > context.term,
+    hasThisTerm: ({ context, event }) => 'term' in event && event.term === context.term,
+    hasMajority: ({ context }) => context.votes.length >= context.peers.length / 2,
+    deservesVote({ context: { term, votedFor, log }, event }) {
+      assertEvent(event, 'request_vote');
+      const isUpToDate = (event.lastTerm - termAt(log) || event.length - log.length) >= 0;
+      return event.term === term && votedFor === null && (isUpToDate || IGNORES_LOGS);
+    },
+  },
+  actions: {
+    adoptTerm: assign(({ event }) => ('term' in event ? { term: event.term, votedFor: null } : {})),
+    handleAgain: raise(({ event }) => event),
+    campaign: enqueueActions(({ context: { id, peers, term, log }, enqueue }) => {
+      enqueue.assign({ term: term + 1, votedFor: id });
+      enqueue(
+        send(peers, { type: 'request_vote', term: term + 1, lastTerm: termAt(log), length: log.length }),
+      );
+    }),
+    grantVote: enqueueActions(({ context: { term }, event, enqueue }) => {
+      enqueue.assign({ votedFor: event.src });
+      enqueue(send(event.src, { type: 'vote', term }));
+    }),
+    countVote: assign({ votes: ({ context, event }) => [...new Set([...context.votes, event.src])].sort() }),
+    appendRequest: assign(({ context: { term, log }, event }) => {
+      assertEvent(event, ['read', 'write', 'cas']);
+      return { log: [...log, { term, request: event }] };
+    }),
+    /** A new leader sends its whole log once, so a follower never lacks the prefix. */
+    replicate: enqueueActions(({ context: { peers, term, log, matched }, enqueue }) => {
+      for (const peer of peers) {
+        const prefix = matched[peer] ?? 0;
+        enqueue(send(peer, { type: 'append', term, prefix, entries: log.slice(prefix) }));
+      }
+    }),
+    acceptEntries: enqueueActions(({ context: { term, log }, event, enqueue }) => {
+      assertEvent(event, 'append');
+      const { src, prefix, entries } = event;
+      // A late message must not shorten the log.
+      if (entries.some((entry, i) => entry.term !== log[prefix + i]?.term))
+        enqueue.assign({ log: [...log.slice(0, prefix), ...entries] });
+      enqueue(send(src, { type: 'appended', term, length: prefix + entries.length }));
+    }),
+    noteMatch: assign(({ context: { peers, matched }, event }) => {
+      assertEvent(event, 'appended');
+      const lengthAt = (peer: string) => Math.max(matched[peer] ?? 0, peer === event.src ? event.length : 0);
+      return { matched: Object.fromEntries(peers.map((peer) => [peer, lengthAt(peer)])) };
+    }),
+    commit: enqueueActions(({ context, enqueue }) => {
+      const { peers, term, log, matched } = context;
+      const lengths = [log.length, ...peers.map((peer) => matched[peer] ?? 0)].sort((a, b) => b - a);
+      const committed = lengths[Math.floor(lengths.length / 2)] ?? 0;
+      // Counting replicas commits only an entry of the leader's own term (section 5.4.2).
+      if (committed <= context.committed || termAt(log, committed) !== term) return;
+      const values = { ...context.values };
+      for (const entry of log.slice(context.committed, committed)) {
+        const result = apply(values, entry.request);
+        if (entry.term === term) enqueue(reply(entry.request, result));
+      }
+      enqueue.assign({ committed, values });
+    }),
+    refuse: reply({ type: 'error', code: ERROR.unavailable }),
+  },
+}).createMachine({
+  id: 'raft',
+  context: ({ input: { id, nodes, stored } }) => ({
+    id,
+    peers: nodes.filter((name) => name !== id),
+    term: 0,
+    votedFor: null,
+    log: [],
+    committed: 0,
+    values: {},
+    votes: [],
+    matched: {},
+    ...stored,
+  }),
+  always: { guard: 'hasNewerTerm', target: '.follower', actions: ['adoptTerm', 'handleAgain'] },
+  on: {
+    request_vote: { guard: 'deservesVote', target: '.follower', actions: 'grantVote' },
+    append: { guard: 'hasThisTerm', target: '.follower', actions: 'acceptEntries' },
+    read: { actions: 'refuse' },
+    write: { actions: 'refuse' },
+    cas: { actions: 'refuse' },
+  },
+  initial: 'follower',
+  states: {
+    follower: { after: { electionTimeout: 'candidate' } },
+    candidate: {
+      entry: 'campaign',
+      exit: assign({ votes: [] }),
+      on: { vote: { guard: 'hasThisTerm', actions: 'countVote' } },
+      always: { guard: 'hasMajority', target: 'leader' },
+      after: { electionTimeout: { target: 'candidate', reenter: true } },
+    },
+    leader: {
+      exit: assign({ matched: {} }),
+      on: {
+        read: { target: '.replicating', actions: 'appendRequest' },
+        write: { target: '.replicating', actions: 'appendRequest' },
+        cas: { target: '.replicating', actions: 'appendRequest' },
+        appended: { guard: 'hasThisTerm', actions: ['noteMatch', 'commit'] },
+      },
+      initial: 'replicating',
+      states: {
+        replicating: {
+          entry: ['replicate', 'commit'],
+          after: { 100: { target: 'replicating', reenter: true } },
+        },
+      },
+    },
+  },
+});
+
+export default protocol({
+  node,
+  workload: 'lin-kv',
+  durable: ['term', 'votedFor', 'log'],
+  requests: [
+    ['n1', { type: 'write', key: 0, value: 1 }],
+    ['n2', { type: 'read', key: 0 }],
+  ],
+  properties: [
+    always('a term has at most one leader', (nodes) => {
+      const terms = Object.values(nodes).flatMap((one) => (one.matches('leader') ? one.context.term : []));
+      return new Set(terms).size === terms.length;
+    }),
+    eventually('there is a leader', (nodes) => Object.values(nodes).some((one) => one.matches('leader'))),
+  ],
+});
