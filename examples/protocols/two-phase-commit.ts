@@ -1,11 +1,4 @@
-import {
-  always,
-  eventually,
-  type ProtocolInput,
-  protocol,
-  type SendEvent,
-  sometimes,
-} from 'actorum/protocol';
+import { always, eventually, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /**

@@ -40,12 +40,7 @@ export function send<
   Emitted extends EventObject,
 >(
   dest: Computed<Destination, Context, Current, Params>,
-  body: Computed<
-    NoInfer<Emitted extends SendEvent<infer Body> ? Body : AnyEventObject>,
-    Context,
-    Current,
-    Params
-  >,
+  body: Computed<Emitted extends SendEvent<infer Body> ? Body : AnyEventObject, Context, Current, Params>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
 export function send(dest: unknown, body: unknown): unknown {
   const action = enqueueActions((args, params) => {
@@ -69,7 +64,7 @@ export function reply<
   Event extends EventObject,
   Params extends AnyParams,
 >(
-  body: Computed<NoInfer<ReplyTo<Current>>, Context, Current, Params>,
+  body: Computed<ReplyTo<Current>, Context, Current, Params>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
 /**
  * An action that replies to an earlier request. If that is null, it does nothing.
@@ -85,7 +80,7 @@ export function reply<
   Request extends Sender,
 >(
   request: Computed<Request | null, Context, Current, Params>,
-  body: Computed<NoInfer<ReplyTo<Request>>, Context, Current, Params>,
+  body: Computed<ReplyTo<Request>, Context, Current, Params>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
 export function reply(...given: unknown[]): unknown {
   const body = given.at(-1);

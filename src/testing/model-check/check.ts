@@ -3,24 +3,8 @@ import { searchForever } from './liveness.ts';
 import type { Model } from './model.ts';
 import { ProtocolCheck, type ProtocolCheckOptions } from './protocol/check.ts';
 import { type ProtocolResult, summarize } from './protocol/report.ts';
-import type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
+import type { CheckResult, SearchOptions } from './result.ts';
 import { Search } from './search.ts';
-
-/** The result of a check. */
-export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
-  /** `unknown` means that the search stopped early without finding a violation. */
-  readonly verdict: 'holds' | 'violated' | 'unknown';
-  /** Whether every reachable state was explored. */
-  readonly complete: boolean;
-  /** The violated property, or the error that an actor threw; null if there is neither. */
-  readonly property: string | null;
-  /** The properties whose witness held in no explored state. The verdict `holds` says nothing about them. */
-  readonly unexercised: readonly string[];
-  /** The shortest trace to the violation. Null without one, and for a property that held in no state. */
-  readonly violation: Violation<L, S, E> | null;
-  /** For `eventually`: the steps that repeat for ever after the trace; empty if the run ends there. */
-  readonly cycle: readonly TraceStep<L, S, E>[] | null;
-};
 
 /** The most states for properties of whole runs, whose graph is kept in memory: about 1 GB. */
 const MAX_GRAPH = 1_000_000;

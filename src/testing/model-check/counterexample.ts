@@ -1,9 +1,8 @@
 import { max } from 'd3-array';
 import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { eventText as drawnText } from '../../runtime/introspection/labels.ts';
-import type { CheckResult } from './check.ts';
 import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
-import type { TraceStep, Violation } from './result.ts';
+import type { CheckResult, TraceStep, Violation } from './result.ts';
 
 /** A violation for people: in words, and as a test to paste. */
 
@@ -56,7 +55,9 @@ export function formatTrace(model: Model, { violation, cycle }: CheckResult): st
 
 /** Numbers the steps, and aligns their columns. */
 export function formatSteps(lines: readonly Line[]): string[] {
-  const [actors = 0, events = 0] = [0, 1].map((column) => max(lines, (line) => line[column]?.length));
+  const [actors = 0, events = 0] = [0, 1].map((column) =>
+    max(lines, (line) => Math.min(line[column]?.length ?? 0, DETAIL_WIDTH)),
+  );
   return lines.map(([actor, event, state], i) =>
     `${String(i + 1).padStart(4)}  ${actor.padEnd(actors)}  ${event.padEnd(events)}  ${state}`.trimEnd(),
   );

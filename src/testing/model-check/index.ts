@@ -14,7 +14,7 @@ export type {
   ScenarioOptions,
 } from '../scenario/scenario.ts';
 export type { Observed as ObservedActor, World as ScenarioWorld } from '../scenario/world.ts';
-export { type CheckResult, check } from './check.ts';
+export { check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
 export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';
@@ -23,6 +23,6 @@ export type { ProtocolResult } from './protocol/report.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
 export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
-export type { Progress, SearchOptions, TraceStep, Violation } from './result.ts';
+export type { CheckResult, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 export type { ScenarioModel } from './scenario.ts';
 export { scenario } from './scenario.ts';

@@ -1,7 +1,7 @@
 import { counted } from '../../util/format.ts';
-import type { CheckResult } from './check.ts';
 import { formatTrace, inParts } from './counterexample.ts';
 import type { Model, Property, World } from './model.ts';
+import type { CheckResult } from './result.ts';
 
 /** The result of `actorum check`: one verdict for all searches of a system. */
 

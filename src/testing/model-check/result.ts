@@ -51,3 +51,19 @@ export type Found<L = unknown, S = unknown, E = unknown> = Progress & {
   /** Properties whose witness held in no state. */
   readonly unexercised: readonly string[];
 };
+
+/** The result of a check. */
+export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
+  /** `unknown` means that the search stopped early without finding a violation. */
+  readonly verdict: 'holds' | 'violated' | 'unknown';
+  /** Whether every reachable state was explored. */
+  readonly complete: boolean;
+  /** The violated property, or the error that an actor threw; null if there is neither. */
+  readonly property: string | null;
+  /** The properties whose witness held in no explored state. The verdict `holds` says nothing about them. */
+  readonly unexercised: readonly string[];
+  /** The shortest trace to the violation. Null without one, and for a property that held in no state. */
+  readonly violation: Violation<L, S, E> | null;
+  /** For `eventually`: the steps that repeat for ever after the trace; empty if the run ends there. */
+  readonly cycle: readonly TraceStep<L, S, E>[] | null;
+};

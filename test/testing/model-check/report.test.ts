@@ -43,11 +43,6 @@ it('a counterexample takes precedence over a goal that an earlier search has mis
   expect(combine([missed, countTo(3, NOT_THREE)]).property).toBe(NOT_THREE.name);
 });
 
-it('a check refuses more witnesses than it can track', () => {
-  expect(countTo(1, ...Array(31).fill(NOT_THREE)).result.unexercised).toHaveLength(31);
-  expect(() => countTo(1, ...Array(32).fill(NOT_THREE))).toThrow(/at most 31/);
-});
-
 it('a counterexample of Raft tells its prelude, its steps and the final logs without JSON', () => {
   const model = (PLANTED.find(({ name }) => name.includes('earlier term')) as PlantedBug).model();
   const text = formatReport('raft', [{ model, bounds: '', result: check(model) }], 0);

@@ -27,21 +27,24 @@ export type ProtocolStep = {
 };
 
 /** A step of the search or of a calm run. */
-export type Happening = Pick<Transition, 'cause' | 'reaction'> & { readonly before: ProcessState };
+export type Happening = Pick<Transition, 'cause' | 'reaction' | 'choices'> & {
+  readonly before: ProcessState;
+};
 
 /** A run that neither ends nor repeats is shown up to here. */
 const SHOWN_CALM_STEPS = 24;
 
-export function happeningOf({ cause, reaction, from }: Transition): Happening {
-  return { cause, reaction, before: from.state };
+function happeningOf({ cause, reaction, choices, from }: Transition): Happening {
+  return { cause, reaction, choices, before: from.state };
 }
 
 /** The parts of a counterexample. A start is a step only if it has made a choice. */
 export function listHappenings({ run, miss }: Counterexample) {
-  const starts = run.beginning.starts.filter(({ reaction }) => reaction?.choices.length);
+  const starts = run.beginning.starts.filter(({ choices }) => choices.length > 0);
   const calm = (miss?.steps ?? []).map((reaction) => ({
     cause: reaction.input,
     reaction,
+    choices: reaction.choices,
     before: reaction.before,
   }));
   const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? calm.length : SHOWN_CALM_STEPS);
@@ -52,13 +55,13 @@ export function listHappenings({ run, miss }: Counterexample) {
   };
 }
 
-export function toStep(model: ProtocolModel, { cause, reaction, before }: Happening): ProtocolStep {
+export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
   const actor = model.reactions.cluster.nodes[before.process] ?? (cause as Message).dest;
   const event =
     cause.type === 'message'
       ? { ...cause.body, src: cause.src }
       : { ...cause, type: `actorum.${cause.type}` };
-  const choices = (reaction?.choices ?? []).map(({ source, value }) => ({ source, value }));
+  const choices = made.map(({ source, value }) => ({ source, value }));
   return { actor, event, ...(choices.length > 0 && { choices }) };
 }
 

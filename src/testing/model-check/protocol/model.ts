@@ -54,6 +54,8 @@ export type Transition = {
   readonly cause: Input | Crash;
   /** Null for a crash without a restart. */
   readonly reaction: Reaction | null;
+  /** Those of the reaction, unless they make no difference. */
+  choices: Reaction['choices'];
   readonly to: Local;
   readonly duplicable: readonly Message[];
   readonly effect: Effect | null;
@@ -260,11 +262,13 @@ export class ProtocolModel {
       if (transitions.some((known) => includes(known, added))) continue;
       transitions = [...transitions.filter((known) => !includes(added, known)), added];
     }
+    const [only, other] = transitions;
+    if (only !== undefined && other === undefined && only.to.zone.length < 2) only.choices = NONE;
     return transitions;
   }
 
   #createTransition(from: Local, cause: Input | Crash, reaction: Reaction | null, to: Local): Transition {
-    const { sent = NONE, error = null } = reaction ?? {};
+    const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter((one) => !isClient(one.dest) && !(this.#isLossy && duplicable.includes(one)));
     const request = cause.type === 'message' && isClient(cause.src) ? [cause] : NONE;
@@ -273,12 +277,12 @@ export class ProtocolModel {
       : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
     if (queued.length + calls.length + crashes === 0 && error === null)
-      return { from, cause, reaction, to, duplicable, effect: null };
+      return { from, cause, reaction, choices, to, duplicable, effect: null };
     const silenced =
       cause.type === 'crash' && cause.losesMessages ? (this.#nodes[from.state.process] as string) : null;
     const key = `${idsOf(queued)} ${idsOf(calls)} ${crashes} ${silenced} ${error}`;
     const effect = memoize(this.#effects, key, () => ({ queued, calls, crashes, silenced, error }));
-    return { from, cause, reaction, to, duplicable, effect };
+    return { from, cause, reaction, choices, to, duplicable, effect };
   }
 
   #isBetweenNodes({ src, dest }: Message): boolean {
