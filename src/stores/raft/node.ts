@@ -217,7 +217,7 @@ export class ClusterNode implements NodeCore {
   }
 
   get #slicers(): readonly Slicer[] {
-    return [this.keys.reads, this.keys.watches.slicer];
+    return [this.keys.reads, this.keys.watches.backlogs, this.keys.watches.deliveries];
   }
 
   /** Always false here; `NetworkNode` compares its progress with the reports of the other members. */

@@ -202,7 +202,8 @@ it('a watch gets a backlog and a large revision over many turns, and learns wher
       expect(listSent().length - before).toBeLessThan(400);
     }
   };
-  store.keys.watches.slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 50);
+  for (const slicer of [store.keys.watches.backlogs, store.keys.watches.deliveries])
+    slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 50);
   store.keys.watches.open(ALL, 0, { isReady: () => true, send, onCompacted: expect.unreachable }).resume();
   expect(send).not.toHaveBeenCalled();
   drain();
@@ -222,7 +223,7 @@ it('a watch gets the latest revision if the history frees its values between two
   const sink = { needsPrevious: true, isReady: () => true, send: vi.fn(), onCompacted: expect.unreachable };
   store.items.onDamage = vi.fn();
   store.write({ type: 'delete', range: ALL, returnsPrevious: false });
-  store.keys.watches.slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 8);
+  store.keys.watches.backlogs.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 8);
   store.keys.watches.open(ALL, store.keys.revision - 1, sink).resume();
   store.compact('all');
   for (const turn of turns) turn();

@@ -63,6 +63,8 @@ type Chain = { latest: Link };
 type Block = {
   readonly number: number;
   readonly links: Link[];
+  /** The same changes in the order of their keys, once a watch has searched the complete block. */
+  sorted?: readonly Link[];
   /** The ids of the large values that the changes have replaced. They are deleted with the block. */
   readonly contents: string[];
   bytes: number;
@@ -215,8 +217,7 @@ export class KeyHistory {
 
   /** Yields the changes after one revision and up to another, oldest first. `after` must be at least `floor`. */
   *between(after: number, through: number): Generator<Link, void> {
-    const first = this.#blocks.findLastIndex((block) => lastRevision(block) <= after) + 1;
-    for (const { links } of this.#blocks.slice(first)) {
+    for (const { links } of this.#listBlocksAfter(after)) {
       for (const link of links.slice(links.findLastIndex(({ revision }) => revision <= after) + 1)) {
         if (link.revision > through) return;
         yield link;
@@ -224,7 +225,17 @@ export class KeyHistory {
     }
   }
 
-  /** Whether a result of `between` is still valid. `release` replaces even changes above `floor`. */
+  /** Like `between`, for one range. It yields the changes of each block together, and skips the other keys unread. */
+  *search(range: KeyRange, after: number, through: number): Generator<readonly Link[], void> {
+    for (const block of this.#listBlocksAfter(after)) {
+      const links = block === this.#blocks.at(-1) ? block.links : searchBlock(block, range);
+      yield links.filter(
+        ({ revision, key }) => revision > after && revision <= through && isInRange(range, key),
+      );
+    }
+  }
+
+  /** Whether a result of `search` is still valid. `release` replaces even changes above `floor`. */
   has({ revision, block }: Link): boolean {
     return revision > this.floor && block.number >= (this.#blocks[0]?.number ?? Number.POSITIVE_INFINITY);
   }
@@ -273,6 +284,10 @@ export class KeyHistory {
       this.#compacted,
       this.#lastBlock,
     ] satisfies BoundsItem);
+  }
+
+  #listBlocksAfter(revision: number): readonly Block[] {
+    return this.#blocks.slice(this.#blocks.findLastIndex((block) => lastRevision(block) <= revision) + 1);
   }
 
   #wouldOverflow(writes: readonly Write[]): boolean {
@@ -382,6 +397,24 @@ export class KeyHistory {
     this.#items.set(nameOf(CHANGES, block), undefined);
     this.#items.set(nameOf(REPLACED, block), undefined);
   }
+}
+
+/** Returns the changes of a range in a complete block, oldest first. All watches share one sort of the block. */
+function searchBlock(block: Block, { from, to }: KeyRange): readonly Link[] {
+  block.sorted ??= block.links.toSorted((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
+  const { sorted } = block;
+  const found = sorted.slice(countBelow(sorted, from), to === null ? undefined : countBelow(sorted, to));
+  return found.sort((a, b) => a.position - b.position);
+}
+
+function countBelow(sorted: readonly Link[], key: Bytes): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((sorted[middle] as Link).key < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 function measureChange(key: Bytes, replaced: KeyItem | undefined): number {

@@ -73,6 +73,8 @@ export class KeyStore {
   #contents = 0;
   /** The revision of the operation in progress. */
   #writeRevision = 0;
+  /** The keys that it has written or deleted. They may be more than the history holds. */
+  readonly #writtenKeys: Bytes[] = [];
 
   /** @param historyBytes the size of the history; 0 for none */
   constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>, spanKeys = SPAN_KEYS) {
@@ -114,7 +116,7 @@ export class KeyStore {
     this.#writeRevision = index;
     this.#contents = 0;
     const outcome = yield* this.#dispatch(op);
-    this.watches.publish();
+    this.watches.publish(this.#writtenKeys.splice(0));
     return outcome;
   }
 
@@ -292,6 +294,7 @@ export class KeyStore {
     if (lease !== null && lease !== leaseOf(before))
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
     if (after === undefined) this.deleted.add(key);
+    this.#writtenKeys.push(key);
     this.#history.record(
       this.#writeRevision,
       key,

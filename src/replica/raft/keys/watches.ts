@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { type Bytes, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../util/sliced.ts';
 import { estimateSize, isDamage } from '../state-items.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
@@ -12,6 +12,8 @@ const CHANGE_BYTES = 100;
 const PART_CHANGES = 256;
 /** The cost of comparing a key with a range. */
 const MATCH_COST = 1 / 64;
+/** The cost of searching one block of the history for a range. */
+const SEARCH_COST = 1 / 4;
 /** Sending a value is about so many times as fast as reading it. */
 const SEND_SPEEDUP = 4;
 
@@ -49,10 +51,13 @@ type Watcher = {
 
 /**
  * The watches of one node. Nothing is queued for a slow client: it catches up from the history, in slices. So does
- * each watch for which a turn has no time left.
+ * each watch for which a turn has no time left. A change never puts a watch of other keys behind.
  */
 export class KeyWatches {
-  readonly slicer = new Slicer();
+  /** Runs the watches that catch up. */
+  readonly backlogs = new Slicer();
+  /** The synced watches have their own budget for each turn, so that they do not wait for backlogs. */
+  readonly deliveries = new Slicer();
   readonly #history: () => KeyHistory;
   /** The synced watchers. */
   readonly #ofKeys = new Map<Bytes, Set<Watcher>>();
@@ -83,8 +88,8 @@ export class KeyWatches {
     };
   }
 
-  /** Sends the changes of the entry that was just applied. */
-  publish(): void {
+  /** Sends the changes of the entry that was just applied, which has written these keys. */
+  publish(keys: readonly Bytes[]): void {
     const history = this.#history();
     const hasNews = this.#size > 0 && history.revision > this.#published;
     if (!hasNews) {
@@ -92,12 +97,12 @@ export class KeyWatches {
       return;
     }
     const batches = this.#distribute(history);
-    if (batches === null) return this.resynchronize();
+    if (batches === null) return this.#postpone(this.#takeWatchersOf(keys));
     const postponed: Watcher[] = [];
     for (const [watcher, changes] of batches) {
       if (watcher.state !== 'synced' || watcher.after >= history.revision) continue;
-      if (!this.slicer.hasTime) postponed.push(watcher);
-      else if (watcher.sink.isReady()) this.slicer.spend(deliver(watcher, changes, false));
+      if (!this.deliveries.hasTime) postponed.push(watcher);
+      else if (watcher.sink.isReady()) this.deliveries.spend(deliver(watcher, changes, false));
       else this.#fallBehind(watcher);
     }
     this.#postpone(postponed);
@@ -110,7 +115,7 @@ export class KeyWatches {
     return cost;
   }
 
-  /** Lets each watch catch up by itself, after the history has moved on by more than one small entry. */
+  /** Lets each watch catch up by itself, after a snapshot or a restore has replaced the history. */
   resynchronize(): void {
     this.#postpone([this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]));
   }
@@ -122,6 +127,24 @@ export class KeyWatches {
     for (const watcher of watchers) this.#resume(watcher);
   }
 
+  #findSynced(key: Bytes): readonly Watcher[] {
+    const watchers = this.#ofRanges.find(key);
+    for (const watcher of this.#ofKeys.get(key) ?? []) watchers.push(watcher);
+    return watchers;
+  }
+
+  /** Puts the watchers of these keys behind. Each leaves the index at its first key, so it is found only once. */
+  #takeWatchersOf(keys: readonly Bytes[]): readonly Watcher[] {
+    const taken: Watcher[] = [];
+    for (const key of keys) {
+      for (const watcher of this.#findSynced(key)) {
+        this.#fallBehind(watcher);
+        taken.push(watcher);
+      }
+    }
+    return taken;
+  }
+
   /** Returns the unpublished changes of each watcher; null if they are gone, or are too much work for one turn. */
   #distribute(history: KeyHistory): Map<Watcher, KeyChange[]> | null {
     if (history.floor > this.#published) return null;
@@ -129,7 +152,7 @@ export class KeyWatches {
     let cost = 0;
     for (const link of history.between(this.#published, history.revision)) {
       if (cost > SLICE_COST) return null;
-      const watchers = [...(this.#ofKeys.get(link.key) ?? []), ...this.#ofRanges.find(link.key)];
+      const watchers = this.#findSynced(link.key);
       this.#matches += watchers.length;
       cost += MATCH_COST * (1 + watchers.length);
       if (watchers.length === 0) continue;
@@ -150,9 +173,9 @@ export class KeyWatches {
   #resume(watcher: Watcher): void {
     if (watcher.state !== 'behind') return;
     watcher.state = 'catchingUp';
-    this.slicer.start(this.#catchUp(watcher), (error) => {
+    this.backlogs.start(this.#catchUp(watcher), (error) => {
       // In both cases the node has stopped, which ends the streams of its watches.
-      if (!isDamage(error) && !this.slicer.isStopped) throw error;
+      if (!isDamage(error) && !this.backlogs.isStopped) throw error;
     });
   }
 
@@ -182,23 +205,22 @@ export class KeyWatches {
     const { range, sink, after } = watcher;
     const history = this.#history();
     const changes: KeyChange[] = [];
-    let through = this.#published;
+    const through = this.#published;
     let bytes = 0;
-    for (const link of history.between(after, through)) {
-      if (history !== this.#history() || !history.has(link)) return [];
-      if (bytes >= BATCH_BYTES && link.revision !== changes.at(-1)?.revision) {
-        through = link.revision - 1;
-        break;
+    for (const links of history.search(range, after, through)) {
+      for (const link of links) {
+        if (history !== this.#history() || !history.has(link)) return [];
+        if (bytes >= BATCH_BYTES && link.revision !== changes.at(-1)?.revision) {
+          watcher.after = link.revision - 1;
+          return changes;
+        }
+        const change = history.read(link, sink.needsPrevious === true);
+        const size = measure(change);
+        changes.push(change);
+        bytes += size;
+        yield costOf(size);
       }
-      if (!isInRange(range, link.key)) {
-        yield MATCH_COST;
-        continue;
-      }
-      const change = history.read(link, sink.needsPrevious === true);
-      const size = measure(change);
-      changes.push(change);
-      bytes += size;
-      yield costOf(size);
+      yield SEARCH_COST;
     }
     watcher.after = through;
     return changes;
