@@ -47,7 +47,7 @@ groups:
         expr: actorum_disk_full == 1
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full, and writes are refused. Delete data, or enlarge the disk."
+          summary: "The disk of {{ $labels.instance }} is full. Delete data, or enlarge the disk."
       - alert: ActorumSlowFollower
         expr: actorum_raft_too_slow == 1
         for: 2m

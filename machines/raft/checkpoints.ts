@@ -1,7 +1,7 @@
 import type { EventOf } from '../chart.ts';
 import { decide, type Progress, type RaftContext, type Snapshots } from './context.ts';
 import type { RaftEffect, RaftEvent } from './events.ts';
-import { compact, entryAt, type Log, lastIndex, termAt } from './log.ts';
+import { compact, entryAt, evict, type Log, lastIndex, termAt } from './log.ts';
 import { membershipAt, sinceBase } from './membership.ts';
 import type { Checkpoint } from './types.ts';
 
@@ -16,12 +16,12 @@ const NOTHING: readonly RaftEffect[] = [];
 
 /**
  * For a follower that is down, a leader keeps one entry for so many items of the state, and at most this share of
- * `retainedBytes`. That log is much cheaper to send than a snapshot, and a small state costs no memory.
+ * `retainedBytes`. That log is much cheaper to send than a snapshot, and a small state needs no long log.
  */
 const DOWNTIME = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
 
-/** A parsed entry takes up to so many times its `bytes` in memory, if it consists of tiny arrays or objects. */
-const MAX_EXPANSION = 32;
+/** Even an evicted entry takes a few bytes of memory. */
+const MAX_RETAINED_ENTRIES = 1_000_000;
 
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
 function isDue(
@@ -97,13 +97,15 @@ export function isAwaited(
 
 /** The checkpoint is durable and replaces the log before it, except for a tail. */
 export function compactLog(context: RaftContext, event: EventOf<RaftEvent, 'checkpoint.durable'>): Patch {
-  const { log, memberships, snapshots } = context;
+  const { log, memberships, snapshots, settings } = context;
   const { checkpointing } = snapshots;
-  const through = compactionPoint(context, event);
+  const tail = tailOf(log, event.index, settings.trailingEntries, settings.checkpointBytes);
+  const through = compactionPoint(context, event, tail);
+  const retained = compact(log, through);
   const compacts = through > log.base.index;
   return {
     snapshots: { ...snapshots, checkpoint: checkpointing, checkpointing: null },
-    log: compact(log, through),
+    log: event.freeBytes === undefined ? retained : evict(retained, tail - 1),
     memberships: compacts ? sinceBase(memberships, through) : memberships,
     decided: decide({ compactThrough: compacts ? through : 0 }),
   };
@@ -122,20 +124,21 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  *
  *     1 … 70       71 … 90            91 … 100    101 …
  *     truncated    for the follower   tail        not in the checkpoint
+ *                  only on disk
  */
 function compactionPoint(
   { log, settings, progress }: RaftContext,
-  { index, items = 0, lacksMemory }: EventOf<RaftEvent, 'checkpoint.durable'>,
+  { index, items = 0, freeBytes = settings.retainedBytes }: EventOf<RaftEvent, 'checkpoint.durable'>,
+  tail: number,
 ): number {
-  const { trailingEntries, checkpointBytes } = settings;
-  const retainedBytes = settings.retainedBytes / (lacksMemory ? MAX_EXPANSION : 1);
-  let from = tailOf(log, index, trailingEntries, checkpointBytes);
+  const retainedBytes = Math.min(settings.retainedBytes, freeBytes);
+  let from = tail;
   for (const { active, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
     if (firstMissing >= from) continue;
     const earliest =
       active || grace > 0
-        ? tailOf(log, index, index, retainedBytes)
+        ? tailOf(log, index, MAX_RETAINED_ENTRIES, retainedBytes)
         : tailOf(
             log,
             index,

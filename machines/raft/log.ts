@@ -51,6 +51,32 @@ export function compact(log: Log, through: number): Log {
   };
 }
 
+/** The request number of a placeholder. No node accepts a message with it. */
+const EVICTED = -1;
+
+/** Whether this is only a placeholder, with the term and the size of an entry that must be read from the disk. */
+export function isEvicted(entry: Entry): boolean {
+  return entry.number === EVICTED;
+}
+
+/** Returns a function that gives the placeholder of an entry. Entries of the same term and size share one. */
+export function createEvictor(): (entry: Entry) => Entry {
+  const bySize = new Map<number, Entry>();
+  return ({ term, bytes }) => {
+    if (bySize.get(bytes)?.term !== term)
+      bySize.set(bytes, { term, op: null, origin: null, number: EVICTED, bytes });
+    return bySize.get(bytes) as Entry;
+  };
+}
+
+/** Replaces the entries up to and including `through` by placeholders. A durable checkpoint must cover them. */
+export function evict(log: Log, through: number): Log {
+  const count = through - log.base.index;
+  if (count <= 0) return log;
+  const toPlaceholder = createEvictor();
+  return { ...log, entries: log.entries.map((entry, i) => (i < count ? toPlaceholder(entry) : entry)) };
+}
+
 /** The index of the last entry; that of the base if there is none. */
 export function lastIndex(log: Log): number {
   return log.length;

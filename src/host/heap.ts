@@ -7,12 +7,13 @@ const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15
 const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
-/** The limit of this thread's heap, which `--max-old-space-size` sets. */
-export const HEAP_BYTES = getHeapStatistics().heap_size_limit;
+/** The limit of the heap for long-lived data. V8's own figure includes the young generation: 192 MiB on Node 24. */
+export const HEAP_BYTES = Math.min(getHeapStatistics().heap_size_limit, readOldSpaceOption());
 
-/** Garbage counts too. V8 collects it halfway to the limit at the latest, so a third of the heap or more is live then. */
-export function isHeapNearlyFull(): boolean {
-  return getHeapStatistics().used_heap_size > (2 / 3) * HEAP_BYTES;
+function readOldSpaceOption(): number {
+  const options = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
+  const mebibytes = [...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
+  return Number(mebibytes) * 1024 * 1024 || Number.POSITIVE_INFINITY;
 }
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */

@@ -7,6 +7,7 @@ export function timed(disk: Disk, took: (ms: number) => void): Disk {
     write: (write) => disk.write(write),
     checkpoint: (checkpoint, changes, done) => disk.checkpoint(checkpoint, changes, done),
     openSnapshot: () => disk.openSnapshot(),
+    readEntry: disk.readEntry?.bind(disk),
     sync(done) {
       const beganMs = monotonicMs();
       disk.sync((failure) => {

@@ -107,5 +107,6 @@ export function slowed(
     },
     checkpoint: (...checkpoint) => disk.checkpoint(...checkpoint),
     openSnapshot: () => disk.openSnapshot(),
+    readEntry: disk.readEntry?.bind(disk),
   };
 }

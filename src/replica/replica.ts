@@ -59,9 +59,9 @@ export type ReplicaOptions = {
   readonly hasRoomForCheckpoint?: () => boolean;
   /** The limit of the heap, which bounds the read cache and the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
-  /** Whether the heap is nearly full. Default: never. */
-  readonly lacksMemory?: () => boolean;
-  /** Returns the total of `DeletedBytes` that all members' disks have room for. Default, or undefined: no limit. */
+  /** Returns the disk space that the log for lagging followers may take. Default: any. */
+  readonly measureFreeBytes?: () => number;
+  /** Returns the total of `DeletedBytes` that a majority has capacity for. Default, or undefined: no limit. */
   readonly findDeletionLimit?: () => number | undefined;
   /** How much work on the replicated state a turn may do, as `Sliced` counts it. Tests choose small slices. */
   readonly sliceCost?: number | undefined;

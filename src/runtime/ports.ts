@@ -1,7 +1,7 @@
 import { Observable } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { RestoredState } from '../../machines/raft/context.ts';
-import type { RaftEffect } from '../../machines/raft/events.ts';
+import type { Entry, RaftEffect } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 
 /** The ports of a node. `src/cli/node.ts` connects them to the operating system, the simulator to virtual time. */
@@ -98,6 +98,11 @@ export type Disk = {
    * checkpoint.
    */
   openSnapshot(): SnapshotReader | null;
+  /**
+   * Reads a durable entry of the log. A disk that does not store the log leaves this out.
+   * @throws StorageError when its record is corrupt or missing
+   */
+  readonly readEntry?: ((index: number, term: number) => Entry) | undefined;
 };
 
 export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined];

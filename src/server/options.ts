@@ -340,8 +340,8 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
       checkpointBytes: Math.min(6 * 1024 * 1024, Math.floor(HEAP_BYTES / 128)),
-      // Caps the log that the leader keeps in memory for a follower while that follower receives a snapshot.
-      retainedBytes: Math.floor(HEAP_BYTES / 4),
+      // Caps the log that the leader keeps on disk for a follower that is catching up.
+      retainedBytes: 1024 * 1024 * 1024,
       graceChecks: Math.ceil(CATCH_UP_GRACE_MS / electionTimeoutMs),
       electionTimeoutMs,
       heartbeatMs,

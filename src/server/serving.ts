@@ -305,14 +305,13 @@ function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly str
   }
 }
 
-/** Lowers the checkpoint size and the retained log size on a small file system, so that they cannot fill the disk. */
+/** Takes smaller checkpoints on a small file system. Without any, the log for followers must fit in memory. */
 function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): ServeOptions['settings'] {
-  if (space === null) return settings;
-  const { totalBytes } = space.measure();
+  const { checkpointBytes, retainedBytes } = settings;
+  if (space === null) return { ...settings, retainedBytes: Math.min(retainedBytes, 2 * checkpointBytes) };
   return {
     ...settings,
-    checkpointBytes: Math.min(settings.checkpointBytes, reserveOf(totalBytes) / 16),
-    retainedBytes: Math.min(settings.retainedBytes, totalBytes / 4),
+    checkpointBytes: Math.min(checkpointBytes, reserveOf(space.measure().totalBytes) / 16),
   };
 }
 

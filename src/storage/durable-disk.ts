@@ -1,4 +1,5 @@
 import type { RestoredState } from '../../machines/raft/context.ts';
+import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
 import type {
   Disk,
@@ -15,7 +16,7 @@ import type { Engine, Key, Put } from './engine.ts';
 import { type Garbage, GarbageQueue } from './garbage.ts';
 import { following, STORE } from './keys.ts';
 import type { Codec } from './records.ts';
-import type { Found } from './recovery.ts';
+import { type Found, findLogRecord, type LogRecord } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
@@ -58,6 +59,8 @@ export class DurableDisk<V> implements Disk {
   #isSlow = false;
   #timers: Timers | null = null;
   #isBusy = false;
+  /** The record that `readEntry` has read last. It usually has the next entry, too. */
+  #logRecord: LogRecord = { first: 0, entries: [] };
   #scrubber: Scrubber<V> | null = null;
   /** Tells whether the scrubber's garbage has been taken; null while it looks for more, and afterwards. */
   #isScrubbed: (() => boolean) | null = null;
@@ -138,6 +141,12 @@ export class DurableDisk<V> implements Disk {
     });
     this.#readers.set(reader, state.batch);
     return reader;
+  }
+
+  readEntry(index: number, term: number): Entry {
+    if (this.#logRecord.entries[index - this.#logRecord.first]?.term !== term)
+      this.#logRecord = findLogRecord(this.#engine, this.#codec, index, term);
+    return this.#logRecord.entries[index - this.#logRecord.first] as Entry;
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Entry } from '../../machines/raft/events.ts';
+import { createEvictor } from '../../machines/raft/log.ts';
 import type { Engine, Key } from './engine.ts';
 import type { Garbage } from './garbage.ts';
 import {
@@ -11,6 +12,7 @@ import {
   isKey,
   type KeyRange,
   lastOf,
+  logRange,
   OUTSIDE,
   placeOf,
   stateTable,
@@ -24,7 +26,7 @@ import { isValid, readSuperblocks, type Superblock, type Validity } from './supe
 export type Found = {
   /** Null if nothing was ever acknowledged. */
   readonly superblock: Superblock | null;
-  /** The entries of the log after its base. */
+  /** The entries of the log after its base. Those that the checkpoint covers are verified, and then evicted. */
   readonly entries: readonly Entry[];
   /** Records of batches that were never acknowledged, and of checkpoints that were never completed. */
   readonly torn: readonly Key[];
@@ -112,7 +114,8 @@ export function isOtherwiseEmpty<V>(engine: Engine<V>): boolean {
  * Reads the log. Writing from an index truncates the log there. So a record ends where a record of a later batch
  * begins, and is void if the later one begins at its first entry or before.
  */
-function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last }: Superblock) {
+function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last, checkpoint }: Superblock) {
+  const toPlaceholder = createEvictor();
   const entries: Entry[] = [];
   const torn: Key[] = [];
   const garbage: Key[] = [];
@@ -124,10 +127,11 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last }: S
     const end = Math.min(lastOf(key), through);
     if (end < due) return garbage.push(key);
     if (firstOf(key) > due) throw damaged(`log record ${due} is missing`);
-    const content = codec.open(...record);
-    if (!Array.isArray(content)) throw damaged(`${describeKey(key)} is damaged`);
-    for (let index = due; index <= end; index += 1)
-      entries.push(content[index - firstOf(key)] as unknown as Entry);
+    const content = openLogRecord(codec, record);
+    for (let index = due; index <= end; index += 1) {
+      const entry = content.entries[index - content.first] as Entry;
+      entries.push(index <= (checkpoint?.index ?? 0) ? toPlaceholder(entry) : entry);
+    }
   };
   const { from, to } = allOf('L');
   for (const record of engine.range(from, to)) {
@@ -146,6 +150,30 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last }: S
   if (entries.length < last - base.index)
     throw damaged(`log record ${base.index + 1 + entries.length} is missing`);
   return { entries, torn, garbage };
+}
+
+/** Entries that were written together, and the index of the first one. */
+export type LogRecord = { readonly first: number; readonly entries: readonly Entry[] };
+
+/**
+ * Finds the record of an entry. Records of truncated entries may still be in the way, but index and term identify an
+ * entry (Raft paper, section 5.3).
+ * @throws StorageError when the record is corrupt or missing
+ */
+export function findLogRecord<V>(engine: Engine<V>, codec: Codec<V>, index: number, term: number): LogRecord {
+  const { from, to } = logRange(0, index);
+  for (let record = engine.last(from, to); record !== null; record = engine.last(from, record[0])) {
+    if (lastOf(record[0]) < index) continue;
+    const content = openLogRecord(codec, record);
+    if (content.entries[index - content.first]?.term === term) return content;
+  }
+  throw damaged(`log record ${index} is missing`);
+}
+
+function openLogRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, value: V]): LogRecord {
+  const entries = codec.open(key, value);
+  if (!Array.isArray(entries)) throw damaged(`${describeKey(key)} is damaged`);
+  return { first: firstOf(key), entries };
 }
 
 /**

@@ -70,6 +70,6 @@ export class DiskWatch {
 export function describeFullDisk(node: string, { freeBytes, totalBytes }: DiskUse): string {
   return (
     `the disk of ${node} is almost full (${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free), so writes ` +
-    'are refused. Reads and deletions still work: delete data, or free other space on that disk'
+    'are refused if they need this node. Reads and deletions still work: delete data, or free other space on that disk'
   );
 }

@@ -30,7 +30,7 @@ async function startWithKeys(ids: readonly string[], count: number, value: unkno
 
 describe.runIf(SOAK)('values with many small objects do not exhaust the heap', { timeout: 900_000 }, () => {
   it('in a deletion of nearly as many keys as are allowed', async () => {
-    const { succeed } = await startWithKeys(['n1'], 195_000, createObjects(63));
+    const { succeed } = await startWithKeys(['n1'], 190_000, createObjects(63));
     await succeed('DELETE', '/kv?prefix=jobs/');
   });
 

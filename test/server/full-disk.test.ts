@@ -131,6 +131,29 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   }
 });
 
+it.for([...soakOnly('n3'), 'n1'])(
+  'a member that alone runs out of space stops by itself, and catches up with more (leader: %s)',
+  async (leader, { skip }) => {
+    const ids = ['n1', 'n2', 'n3'];
+    const cluster = await EmbeddedCluster.plan(ids);
+    const root = mountSmallDisk(cluster, 'n3', 20) ?? skip('this user may not mount a file system');
+    const start = (id: string) =>
+      cluster.run(id, '--election-timeout-ms', '1500').then(() => cluster.ready(id));
+    const succeed = (method: string, path: string, body?: string) =>
+      expect.poll(() => ask(cluster.url('n1'), method, path, body), PATIENCE).toMatchObject({ status: 200 });
+    await Promise.all(ids.map(start));
+    await succeed('POST', '/leader', JSON.stringify({ to: leader }));
+    for (let key = 0; key < 120; key += 1) await succeed('PUT', `/kv/${key}`, VALUE);
+    await succeed('DELETE', '/kv/0');
+    await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/space/);
+
+    await cluster.stop('n3');
+    spawnSync('mount', ['-o', 'remount,size=160m', root]);
+    await start('n3');
+    expect((await ask(cluster.url('n3'), 'GET', '/kv?prefix=119')).text).toContain(VALUE);
+  },
+);
+
 // The history of keys holds a copy of each deleted value, which a checkpoint once wrote before it freed the original.
 it.for([...soakOnly('leader'), 'follower'])(
   'a %s on a full disk survives the deletion of more than its reserve in one entry',

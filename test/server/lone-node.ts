@@ -3,6 +3,7 @@ import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { NetworkNode } from '../../src/stores/raft/network-node.ts';
+import { NO_PEERS } from '../../src/testing/test-node/virtual-node.ts';
 import type { PeerTransport } from '../../src/transport/peer-transport.ts';
 import { codeOf } from './in-process.ts';
 
@@ -23,16 +24,7 @@ export async function loneNode(
     voters,
     joins: false,
     storage,
-    transport: {
-      address: '',
-      isTransferring: false,
-      isBlocked: () => false,
-      send() {},
-      peers: () => [],
-      learn() {},
-      async close() {},
-      ...transport,
-    },
+    transport: { ...NO_PEERS, ...transport },
     clusterName: 'test',
     settings: {},
   });

@@ -15,6 +15,7 @@ import { codeOf } from './in-process.ts';
 
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */
 export class MemoryNode implements ServedNode {
+  readonly isFull = false;
   readonly progress = new ProgressRelay(() => null);
   readonly id = 'n1';
   readonly clusterId = 'memory';

@@ -18,9 +18,10 @@ import {
 const MEMBERSHIP = { voters: ['a', 'b', 'c'], outgoing: [], learners: [] };
 const at = (index: number): Checkpoint => ({ index, term: 1, membership: MEMBERSHIP });
 
+/** The entries that end in `b` replace others, which only those of another term can do. */
 function entries(...values: readonly string[]): Entry[] {
   return values.map((value) => ({
-    term: 1,
+    term: value.endsWith('b') ? 2 : 1,
     op: { type: 'write', key: 'k', value },
     origin: null,
     number: 0,

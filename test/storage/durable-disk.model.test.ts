@@ -170,10 +170,12 @@ class Incarnations {
   }
 
   #fresh(count: number): Entry[] {
+    // As in Raft, an entry is only replaced by one of another term.
+    const term = this.#entries + 1;
     return Array.from({ length: count }, () => {
       this.#entries += 1;
       return {
-        term: 1,
+        term,
         op: { type: 'write', key: 'k', value: `ü${this.#entries}` },
         origin: null,
         number: 0,

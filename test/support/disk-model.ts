@@ -1,6 +1,7 @@
 import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
+import { loadEntries } from '../../src/replica/raft/applied-state.ts';
 import type { DiskWrite } from '../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
@@ -121,7 +122,7 @@ export function readAll({ disk, restored }: Opened<Uint8Array>): unknown {
     term: raft?.term ?? 0,
     votedFor: raft?.votedFor ?? null,
     base: raft?.base ?? { index: 0, term: 0 },
-    entries: raft?.entries ?? [],
+    entries: raft === null ? [] : loadEntries(disk, raft.base.index + 1, raft.entries),
     checkpoint: readCheckpoint(disk),
     incoming: raft?.incoming ?? null,
     items: sorted(new Map(store?.items ?? [])),

@@ -103,12 +103,17 @@ export class RaftChart {
   }
 
   /** Makes the requested checkpoint durable, with so many items. */
-  completeCheckpoint(items = 0, lacksMemory = false): readonly RaftEffect[] {
+  completeCheckpoint(items = 0, freeBytes?: number): readonly RaftEffect[] {
     const checkpoint = this.checkpointing;
     if (checkpoint === null) throw new Error(`${this.id} has asked for no checkpoint`);
     this.checkpointing = null;
     this.disk = { ...this.disk, checkpoint };
-    return this.step({ type: 'checkpoint.durable', index: checkpoint.index, items, lacksMemory });
+    return this.step({
+      type: 'checkpoint.durable',
+      index: checkpoint.index,
+      items,
+      ...(freeBytes !== undefined && { freeBytes }),
+    });
   }
 
   /** The same node after a crash, restored from its disk. */

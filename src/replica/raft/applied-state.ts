@@ -1,9 +1,10 @@
 import { invariant } from '../../../machines/assert.ts';
 import type { Entry, SnapshotRequest } from '../../../machines/raft/events.ts';
+import { isEvicted } from '../../../machines/raft/log.ts';
 import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
-import type { Disk, DiskFailure, SnapshotReader } from '../../runtime/ports.ts';
+import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { BLOCKED } from './apply-queue.ts';
 import { estimateSize, isDamage, unlessDamaged } from './state-items.ts';
@@ -12,8 +13,13 @@ import type { ReplicatedState } from './state-machine.ts';
 /** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
 const VERIFIED_BYTES = 4 * 1024 * 1024;
 
+/** While a snapshot is read, memory holds the key of each replaced record, and about so many bytes more. */
+const PINNED_RECORD_BYTES = 100;
+
 /** The callbacks that `AppliedState` needs from its replica. */
 type AppliedStateHost = {
+  /** The memory that an open snapshot may take, before its transfer starts again with the latest one. Default: any. */
+  readonly maxPinnedBytes?: number;
   /** Called when the checkpoint at `index`, with so many items, has become durable. */
   onCheckpoint(index: number, items: number): void;
   /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
@@ -64,7 +70,7 @@ export class AppliedState {
    * Maps each follower that is receiving a snapshot to its reader. The reader stays open for the whole transfer, so all
    * chunks come from the same checkpoint even if the leader writes a newer one in the meantime.
    */
-  readonly #readers = new Map<string, SnapshotReader>();
+  readonly #readers = new Map<string, { readonly reader: SnapshotReader; pinnedBytes: number }>();
   /**
    * The snapshot transfer to each follower: the position of the last new chunk, the progress including that chunk, and
    * the number of empty chunks sent since that chunk was last transmitted.
@@ -129,7 +135,9 @@ export class AppliedState {
     let isLate = false;
     this.isCheckpointing = true;
     this.appliedBytes = 0;
-    this.#disk.checkpoint(checkpoint, this.state.takeChanges(), (failure) => {
+    const changes = this.state.takeChanges();
+    this.#limitReaders(changes);
+    this.#disk.checkpoint(checkpoint, changes, (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
       // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load the
@@ -142,6 +150,20 @@ export class AppliedState {
       if (isLate) this.#host.endTurn();
     });
     isLate = true;
+  }
+
+  #limitReaders(changes: readonly StateChange[]): void {
+    for (const [to, open] of this.#readers) {
+      // The limit is checked one checkpoint late, so that a single large one ends no transfer.
+      if (open.pinnedBytes > (this.#host.maxPinnedBytes ?? Number.POSITIVE_INFINITY)) this.endChunks(to);
+      for (const [name, , isNew] of changes)
+        if (!isNew) open.pinnedBytes += PINNED_RECORD_BYTES + name.length;
+    }
+  }
+
+  /** Reads the evicted ones of these entries from the disk. Returns null if the disk has failed. */
+  loadEntries(firstIndex: number, entries: readonly Entry[]): readonly Entry[] | null {
+    return this.#catchDamage(() => loadEntries(this.#disk, firstIndex, entries));
   }
 
   /** Replaces the in-memory state with the checkpoint on disk. */
@@ -201,7 +223,7 @@ export class AppliedState {
   }
 
   #openReader(to: string, checkpoint: Checkpoint): SnapshotReader | null {
-    const open = this.#readers.get(to);
+    const open = this.#readers.get(to)?.reader;
     if (open !== undefined && isSame(open.checkpoint, checkpoint)) return open;
     this.endChunks(to);
     const reader = this.#disk.openSnapshot();
@@ -210,13 +232,13 @@ export class AppliedState {
       reader.close();
       return null;
     }
-    this.#readers.set(to, reader);
+    this.#readers.set(to, { reader, pinnedBytes: 0 });
     return reader;
   }
 
   /** Closes the snapshot reader for a follower that needs no more chunks. */
   endChunks(to: string): void {
-    this.#readers.get(to)?.close();
+    this.#readers.get(to)?.reader.close();
     this.#readers.delete(to);
   }
 
@@ -236,6 +258,19 @@ export class AppliedState {
       return null;
     }
   }
+}
+
+/** Replaces placeholders by the entries on the disk. @throws StorageError when a record is corrupt */
+export function loadEntries(disk: Disk, firstIndex: number, entries: readonly Entry[]): readonly Entry[] {
+  return entries.map((entry, offset) => {
+    if (!isEvicted(entry)) return entry;
+    invariant(
+      disk.readEntry !== undefined,
+      'entries are evicted only if the disk has them',
+      () => firstIndex,
+    );
+    return disk.readEntry(firstIndex + offset, entry.term);
+  });
 }
 
 function readChunk(reader: SnapshotReader, after: string | null, messageBytes: number): Omit<Chunk, 'after'> {

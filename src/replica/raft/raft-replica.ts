@@ -11,7 +11,7 @@ import type {
   RaftEffect,
   RaftEvent,
 } from '../../../machines/raft/events.ts';
-import { lastIndex } from '../../../machines/raft/log.ts';
+import { isEvicted, lastIndex } from '../../../machines/raft/log.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { impossibility } from '../../../machines/raft/message-validation.ts';
@@ -45,6 +45,8 @@ const CHECKPOINT_RETRY_MS = 50;
 const COST_PER_ENTRY = 3;
 /** The most log between two checkpoints, as a share of the heap. Its changes take many times as much memory. */
 const UNSAVED_SHARE = 1 / 64;
+/** The share of the heap that a snapshot may pin while a follower receives it. */
+const PINNED_SHARE = 1 / 16;
 
 /**
  * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
@@ -71,7 +73,7 @@ export class RaftReplica {
   readonly #queue: ApplyQueue;
   readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasRoomForCheckpoint: () => boolean;
-  readonly #lacksMemory: ReplicaOptions['lacksMemory'];
+  readonly #measureFreeBytes: () => number;
   readonly #heapBytes: number;
   readonly #input: RaftInput;
   #hasEarlierIncarnation: boolean;
@@ -119,8 +121,9 @@ export class RaftReplica {
     );
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
-    this.#lacksMemory = options.lacksMemory;
+    this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
     this.#state = new AppliedState(this.state, ports.disk, {
+      maxPinnedBytes: PINNED_SHARE * this.#heapBytes,
       onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#core.fail(failure),
@@ -200,6 +203,11 @@ export class RaftReplica {
     return (
       !this.#stopped && (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) < this.#costlyIndex
     );
+  }
+
+  /** The size of the entries that were applied since the latest checkpoint began. */
+  get unsavedBytes(): number {
+    return this.#state.appliedBytes;
   }
 
   /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
@@ -427,7 +435,7 @@ export class RaftReplica {
   readonly #admit = ({ op }: Entry): boolean => {
     const { keys, appliedIndex: index, appliedTerm: term, membership } = this.state;
     const fitsWrites = this.#state.appliedBytes <= UNSAVED_SHARE * this.#heapBytes;
-    if (op === null || (fitsWrites && keys.deleted.fitsHeap(op as Stamps, this.#heapBytes))) return true;
+    if (op === null || (fitsWrites && keys.deleted.fitsHeap(op as Stamps))) return true;
     if (this.#state.isCheckpointing) return false;
     const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
     if (hasLaterSnapshot || !this.#hasRoomForCheckpoint()) return true;
@@ -443,7 +451,7 @@ export class RaftReplica {
       type: 'checkpoint.durable',
       index,
       ...(!this.#isFreeingSpace && { items }),
-      ...(this.#lacksMemory?.() && { lacksMemory: true }),
+      ...(this.#ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
     } as const;
     this.#isFreeingSpace = false;
     this.#core.tell(event);
@@ -452,7 +460,7 @@ export class RaftReplica {
   #carryOut(effect: RaftTask): void {
     switch (effect.type) {
       case 'send':
-        return this.#send(effect.to, effect.message);
+        return this.#sendMessage(effect);
       case 'timer.set':
         return this.#setTimer(effect.timer, effect.ms);
       case 'timer.clear':
@@ -511,6 +519,12 @@ export class RaftReplica {
     this.#extraCost = 0;
     this.#costlyIndex = index;
     this.#core.tell({ type: 'checkpoint.requested' });
+  }
+
+  #sendMessage({ to, message }: Extract<RaftEffect, { type: 'send' }>): void {
+    if (message.type !== 'append.request' || !message.entries.some(isEvicted)) return this.#send(to, message);
+    const entries = this.#state.loadEntries(message.prevIndex + 1, message.entries);
+    if (entries !== null) this.#send(to, { ...message, entries });
   }
 
   #sendChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {

@@ -281,6 +281,6 @@ async function listAlarms(member: Member, { action, alarm }: pb.AlarmRequest) {
 }
 
 function findAlarms({ node }: Member) {
-  const full = node.health().members.filter(({ disk }) => disk?.isFull);
+  const full = node.health().members.filter(({ disk }) => node.isFull && disk?.isFull);
   return full.map(({ id }) => ({ memberID: idOf(id), alarm: pb.AlarmType.NOSPACE }));
 }

@@ -21,9 +21,8 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map<string, Probe>([
 
 async function probeHealth(member: Member, query: URLSearchParams): Promise<ProbeAnswer> {
   const { node } = member;
-  const isFull = node.health().members.some(({ disk }) => disk?.isFull);
   let reason = node.status().failure;
-  if (isFull && !query.getAll('exclude').includes('NOSPACE')) reason ??= 'ALARM NOSPACE';
+  if (node.isFull && !query.getAll('exclude').includes('NOSPACE')) reason ??= 'ALARM NOSPACE';
   // Older liveness probes set this parameter, so it must pass during an election or a restore.
   if (query.get('serializable') !== 'true') reason ??= await attemptRead(member);
   const text = JSON.stringify({ health: String(reason === null), reason: reason ?? '' });

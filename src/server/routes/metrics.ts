@@ -198,7 +198,7 @@ export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | 
     'How much the data can grow before writes are refused',
     () => disk()?.roomBytes ?? 0,
   );
-  gauge('disk_full', '1 if writes are refused because of this disk', () => (disk()?.isFull ? 1 : 0));
+  gauge('disk_full', '1 if only the reserve of this disk is left', () => (disk()?.isFull ? 1 : 0));
 }
 
 /**

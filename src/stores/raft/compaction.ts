@@ -2,7 +2,6 @@ import { ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
-import { HEAP_BYTES } from '../../host/heap.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
@@ -36,11 +35,11 @@ export class Compactor {
   }
 
   /** Forces a checkpoint if writes or deletions lack room, because none arrive then to trigger one. Call it every second. */
-  tick(): void {
+  tick(heapBytes: number): void {
     const { use } = this.#watch;
     const { appliedIndex, keys } = this.#replica.state;
     if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
-    const lacksRoom = use.isFull || keys.deleted.unsaved > limitDeletions(use) / 2;
+    const lacksRoom = use.isFull || keys.deleted.unsaved > limitDeletions(use, heapBytes) / 2;
     if (!lacksRoom || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {
@@ -94,6 +93,6 @@ export class Compactor {
  * Returns how many `DeletedBytes` may wait for a checkpoint. They also bound the memory that the deletions take until
  * then. An entry that exhausts the heap would end every node, and again at each restart.
  */
-export function limitDeletions(disk: DiskUse): number {
-  return Math.min(roomForDeletions(disk), HEAP_BYTES);
+export function limitDeletions(disk: DiskUse, heapBytes: number): number {
+  return Math.min(roomForDeletions(disk), heapBytes);
 }

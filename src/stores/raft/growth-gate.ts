@@ -17,8 +17,7 @@ const MAX_WAIT_MS = 5000;
 
 const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas', 'call']);
 
-/** The cluster member with the least free disk space. */
-export type FullestDisk = { readonly id: string; readonly disk: DiskUse };
+export type MemberDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {
   readonly sinceMs: number;
   readonly bytes: number;
@@ -40,13 +39,13 @@ export function canGrow(op: ClientOperation): boolean {
 
 type GrowthGateHost = {
   readonly timers: Timers;
-  /** Returns the member with the least free disk space. Null if no disk usage is known, or this node has failed. */
-  fullestDisk(): FullestDisk | null;
+  /** Returns the disk that limits the majority. Null if none is known, or this node has failed. */
+  findLimitingDisk(): MemberDisk | null;
   snapshots(): Snapshots;
 };
 
 /**
- * Rejects requests that add data while any member's disk is full, as etcd does, since all members store the same data.
+ * Rejects requests that add data unless a majority has space for it. Any other member uses up its reserve, and stops.
  * A write uses most of its space only at the next checkpoint. So when a disk is nearly full, requests wait for earlier
  * ones and for checkpoints. Otherwise the writes in flight could use up the reserved space.
  */
@@ -73,7 +72,7 @@ export class GrowthGate {
 
   /** Whether actor steps must wait for disk space. Steps from timers, invocations and messages bypass `admit`. */
   get lacksSpace(): boolean {
-    const disk = this.#host.fullestDisk()?.disk;
+    const disk = this.#host.findLimitingDisk()?.disk;
     if (disk === undefined) return false;
     const isCheckpointing = this.#host.snapshots().checkpointing !== null;
     return disk.isFull || (isCheckpointing && AMPLIFICATION * this.#unwrittenBytes > disk.roomBytes);
@@ -91,8 +90,8 @@ export class GrowthGate {
   advance(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { sinceMs, bytes, run, done } = next;
-      const fullest = this.#host.fullestDisk();
-      const text = fullest && refusalOf(fullest, monotonicMs() - sinceMs);
+      const limiting = this.#host.findLimitingDisk();
+      const text = limiting && refusalOf(limiting, monotonicMs() - sinceMs);
       if (text !== null) {
         this.#waiting.shift();
         done({
@@ -101,7 +100,7 @@ export class GrowthGate {
         });
         continue;
       }
-      if (fullest !== null && this.#mustWait(bytes, fullest.disk.roomBytes))
+      if (limiting !== null && this.#mustWait(bytes, limiting.disk.roomBytes))
         return this.#host.timers.set('growth', POLL_MS, () => this.advance());
       this.#waiting.shift();
       this.#openBytes += bytes;
@@ -124,7 +123,7 @@ export class GrowthGate {
   }
 }
 
-function refusalOf({ id, disk }: FullestDisk, waitedMs: number): string | null {
+function refusalOf({ id, disk }: MemberDisk, waitedMs: number): string | null {
   if (disk.isFull) return describeFullDisk(id, disk);
   if (waitedMs < MAX_WAIT_MS) return null;
   return `the disk of ${id} is almost full, and pending writes may use the remaining space; try again`;

@@ -1,10 +1,9 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
-import { isVoter } from '../../../machines/raft/membership.ts';
+import { isVoter, reachedByQuorum } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import { monotonicMs } from '../../host/clock.ts';
-import { HEAP_BYTES } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { packageVersion } from '../../host/package.ts';
 import type { Notice } from '../../protocol/notice.ts';
@@ -15,7 +14,7 @@ import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { type Auditor, type AuditResult, differs } from './auditor.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import { limitDeletions } from './compaction.ts';
-import type { FullestDisk } from './growth-gate.ts';
+import type { MemberDisk } from './growth-gate.ts';
 
 /** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
 export type MemberHealth = {
@@ -99,8 +98,8 @@ const STALL_TICKS = 5;
 const PROGRESS_MS = 5000;
 /** `DeletedBytes` assumes the worst case. Neighbouring keys share pages, and need less by this factor. */
 const DELETION_MARGIN = 8;
-/** Twice what this node lets a leader accept, so only deletions that it has missed can exceed this. */
-const MAX_UNSAVED_DELETIONS = 2 * HEAP_BYTES;
+/** What a node that can take no checkpoint holds at most, in multiples of its heap limit. */
+const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
 
 export type HealthHost = {
   readonly id: string;
@@ -109,12 +108,13 @@ export type HealthHost = {
   /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
   readonly auditor: Pick<Auditor, 'latest'>;
+  readonly heapBytes: number;
   notify(notice: Notice): void;
 };
 
 /**
  * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
- * as Raft. Raft itself does not use the reports.
+ * as Raft. Raft itself does not use the reports. The limits in them count by majority, like votes.
  */
 export class HealthMonitor {
   readonly #host: HealthHost;
@@ -180,26 +180,41 @@ export class HealthMonitor {
     this.#hasLoggedLackOfRoom = lacksRoom;
   }
 
-  /** Returns the total of `DeletedBytes` that all members have room for; undefined if none has a disk. */
+  /** Returns the total of `DeletedBytes` that a majority has capacity for; undefined if no member has a disk. */
   findDeletionLimit(): number | undefined {
-    let lowest = this.#ownDeletionLimit();
-    for (const peer of this.#host.replica.raft.snapshot.context.peers) {
-      const { deletionLimit, appliedIndex = 0 } = this.#reportOf(peer) ?? {};
-      if (deletionLimit !== undefined && !this.#needsSnapshot(peer, appliedIndex))
-        lowest = Math.min(lowest ?? deletionLimit, deletionLimit);
-    }
-    return lowest;
+    return this.#findQuorumLimit(this.#ownDeletionLimit(), (report) => report.deletionLimit)?.limit;
   }
 
-  #needsSnapshot(peer: string, appliedIndex: number): boolean {
-    const { progress, log } = this.#host.replica.raft.snapshot.context;
-    return appliedIndex < log.base.index && (progress[peer]?.match ?? 0) < log.base.index;
+  /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
+  findLimitingDisk(): MemberDisk | null {
+    const own = this.#host.disk?.use;
+    const id = this.#findQuorumLimit(own?.roomBytes, (report) => report.disk?.roomBytes)?.id;
+    if (id === undefined) return null;
+    return { id, disk: (id === this.#host.id ? own : this.#reports.get(id)?.report.disk) as DiskUse };
+  }
+
+  /**
+   * Returns the highest limit that a quorum of working voters allows, and a member that has it. While too few of them
+   * report one, as just after a start, that is this node's own.
+   */
+  #findQuorumLimit(own: number | undefined, select: (report: Report) => number | undefined) {
+    const { id: self, replica } = this.#host;
+    const { membership, peers } = replica.raft.snapshot.context;
+    const limits = new Map([[self, own]]);
+    for (const peer of peers) {
+      const report = this.#reportOf(peer);
+      if (report?.isStalled === false) limits.set(peer, select(report));
+    }
+    const limit = reachedByQuorum(membership, (id) => limits.get(id) ?? Number.NEGATIVE_INFINITY);
+    for (const [id, reported] of limits) if (reported === limit) return { id, limit };
+    return own === undefined ? undefined : { id: self, limit: own };
   }
 
   /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
   #ownDeletionLimit(): number | undefined {
-    const { disk, replica } = this.#host;
-    if (disk !== null) this.#deletionLimit ??= replica.state.keys.deleted.saved + limitDeletions(disk.use);
+    const { disk, replica, heapBytes } = this.#host;
+    if (disk !== null)
+      this.#deletionLimit ??= replica.state.keys.deleted.saved + limitDeletions(disk.use, heapBytes);
     return this.#deletionLimit;
   }
 
@@ -212,14 +227,17 @@ export class HealthMonitor {
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
     this.#updateDisk((disk) => disk.countWritten(bytes));
-    this.#haltIfDeletionsFillHeap();
+    this.#haltIfChangesFillHeap();
   }
 
   /** Only a checkpoint frees their memory. A node that waited for space instead could still be elected. */
-  #haltIfDeletionsFillHeap(): void {
-    const { id, replica } = this.#host;
-    if (replica.state.keys.deleted.unsaved <= MAX_UNSAVED_DELETIONS || !this.lacksRoomForDeletions) return;
-    replica.halt(describeLackOfRoom(id, 'and they do not fit in its memory'));
+  #haltIfChangesFillHeap(): void {
+    const { id, replica, heapBytes } = this.#host;
+    const fits =
+      replica.state.keys.deleted.unsaved <= MAX_UNSAVED.deletions * heapBytes &&
+      replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
+    if (fits || !this.lacksRoomForDeletions) return;
+    replica.halt(describeLackOfRoom(id, 'and its changes do not fit in its memory'));
   }
 
   /** Measures this node's disk now; undefined without a data directory. */
@@ -235,17 +253,6 @@ export class HealthMonitor {
     const wasFull = disk.use.isFull;
     update(disk);
     if (disk.use.isFull !== wasFull) this.sendReport();
-  }
-
-  /** Returns the reachable member with the least free disk space, or null if no member has a data directory. */
-  fullestDisk(): FullestDisk | null {
-    const { id: self, replica, disk: own } = this.#host;
-    let fullest = own && { id: self, disk: own.use };
-    for (const id of replica.raft.snapshot.context.peers) {
-      const disk = this.#reportOf(id)?.disk;
-      if (disk && (fullest === null || disk.roomBytes < fullest.disk.roomBytes)) fullest = { id, disk };
-    }
-    return fullest;
   }
 
   /** Returns the latest audit that a member has reported. */
@@ -271,8 +278,6 @@ export class HealthMonitor {
     const message = v.safeParse(MESSAGE, parseJson(text));
     if (!message.success) return;
     const { report } = message.output;
-    // The limit includes a total of past deletions, which the snapshot will raise.
-    if (this.#needsSnapshot(from, report.appliedIndex)) report.deletionLimit = undefined;
     this.#reports.set(from, { report, heardMs: monotonicMs() });
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
@@ -391,7 +396,7 @@ function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
 }
 
-function describeLackOfRoom(id: string, consequence = 'so the cluster accepts no further ones'): string {
+function describeLackOfRoom(id: string, consequence = 'so it takes no checkpoints'): string {
   return (
     `the disk of ${id} has no room to record earlier deletions, ${consequence}; ` +
     `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`

@@ -10,7 +10,7 @@ import { notSupported } from '../../actors/model/errors.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../host/clock.ts';
 import { freshSeed, randomId } from '../../host/entropy.ts';
-import { HEAP_BYTES, isHeapNearlyFull } from '../../host/heap.ts';
+import { HEAP_BYTES } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import { LIN_KV } from '../../protocol/codec.ts';
@@ -55,6 +55,10 @@ export type NetworkNodeOptions = {
   readonly settings: Partial<RaftSettings>;
   /** The clocks and timers to use. Test nodes pass virtual time. Default: those of the host. */
   readonly clock?: Clock;
+  /** The limit of the heap. Simulations pass a small one. Default: that of this process. */
+  readonly heapBytes?: number;
+  /** Seeds the election timeouts. Default: a random one. */
+  readonly seed?: number;
 };
 
 type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
@@ -100,6 +104,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
+    const { space = null, isManualInit = false, heapBytes = HEAP_BYTES } = options;
     const [streams, syncs] = [new Streams(), new Subject<number>()];
     const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
     const { timers } = clock;
@@ -121,14 +126,14 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       {
         workload: 'ryw-kv',
         joins,
-        seed: freshSeed(),
+        seed: options.seed ?? freshSeed(),
         nonce: freshSeed(),
         epochNonce: freshSeed(),
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
         hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
-        heapBytes: HEAP_BYTES,
-        lacksMemory: isHeapNearlyFull,
+        heapBytes,
+        ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.roomBytes ?? 0 }),
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
         types,
@@ -145,17 +150,24 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.syncs = syncs.asObservable();
     this.measurements = measurements.asObservable();
     this.applied = streams.applied.asObservable();
-    const { space = null, isManualInit = false } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
     const auditor = new Auditor(clock);
     const { state } = this.replica;
     state.onAudit = (index) => auditor.begin(index, state.items.freeze());
     this.#auditor = auditor;
-    this.#health = new HealthMonitor({ id, replica: this.replica, transport, disk, auditor, notify });
+    this.#health = new HealthMonitor({
+      id,
+      replica: this.replica,
+      transport,
+      disk,
+      auditor,
+      heapBytes,
+      notify,
+    });
     this.#gate = new GrowthGate({
       timers,
-      fullestDisk: () => (this.failure === null ? this.#health.fullestDisk() : null),
+      findLimitingDisk: () => (this.failure === null ? this.#health.findLimitingDisk() : null),
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
     });
     this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
@@ -192,7 +204,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       if (this.failure !== null) return;
       this.#watchHealth();
       this.#health.tick();
-      this.#compactor?.tick();
+      this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
       if (this.#compactor !== null) this.#watchAudits();
       this.#freeHistory();
     });
@@ -202,7 +214,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   #watchAudits(): void {
     const { latest, isDue } = this.#auditor;
     const { role, membership } = this.status();
-    if (this.#health.fullestDisk()?.disk.isFull) this.#auditor.end();
+    if (this.isFull) this.#auditor.end();
     else if (isDue && role === 'leader') void this.request({ type: 'audit' }, 0);
     if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.auditOf(node))) return;
     const { disk } = this.#options.storage;
@@ -210,9 +222,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     disk.sync(() => this.replica.halt(diverged(latest.index).message));
   }
 
-  /** Drops the history of keys when it takes more space than a member has left. It holds the deleted values, too. */
+  /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
   #freeHistory(): void {
-    if (this.#isFreeingHistory || this.#historyFits(this.#health.fullestDisk()?.disk)) return;
+    if (this.#isFreeingHistory || this.#historyFits(this.#health.findLimitingDisk()?.disk)) return;
     if (this.status().role !== 'leader') return;
     this.#isFreeingHistory = true;
     void this.#dropHistory().finally(() => {
@@ -222,14 +234,16 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /**
    * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
-   * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same.
+   * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same. If
+   * the history fits on a majority, it stays, and the checkpoint uses this node's reserve.
    *
    * It also waits if the disk has lost the room for deletions that the leader has accepted. The node then stays up.
    */
   #hasRoomForCheckpoint(): boolean {
     const disk = this.#health.measureDisk();
     if (disk === undefined) return true;
-    return this.#historyFits(disk) && !this.#health.lacksRoomForDeletions;
+    const historyFits = this.#historyFits(disk) || this.#historyFits(this.#health.findLimitingDisk()?.disk);
+    return historyFits && !this.#health.lacksRoomForDeletions;
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
@@ -247,6 +261,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   health(): ClusterHealth {
     return this.#health.describe();
+  }
+
+  get isFull(): boolean {
+    return this.#health.findLimitingDisk()?.disk.isFull === true;
   }
 
   protected override lacksSpace(): boolean {

@@ -84,6 +84,8 @@ export type ServedNode = {
   readonly notices: Observable<Notice>;
   status(): NodeStatus;
   health(): ClusterHealth;
+  /** Whether the cluster refuses new data, because no majority has disk space for it. */
+  readonly isFull: boolean;
   /** Bootstraps a cluster whose nodes are waiting for `actorum admin init`. Returns false if it already exists. */
   init(): Promise<boolean>;
   /** Returns the disk space of deleted data to the file system, and reports the file sizes before and after. */

@@ -88,6 +88,7 @@ export class DiskChecker {
         });
       },
       openSnapshot: (): SnapshotReader | null => disk.openSnapshot(),
+      readEntry: disk.readEntry?.bind(disk),
     };
   }
 

@@ -2,7 +2,7 @@ import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import { entryAt, type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
+import { entryAt, isEvicted, type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
@@ -185,6 +185,7 @@ export class Invariants {
     }
     for (let index = lastIndex(log); index > base.index; index -= 1) {
       const entry = entryAt(log, index);
+      if (isEvicted(entry)) return;
       if (before !== undefined && has(before, index) && entryAt(before, index) === entry) return;
       this.checks += 1;
       const prevTerm = termAt(log, index - 1);

@@ -23,7 +23,7 @@ import type { VirtualTime } from './virtual-time.ts';
 
 const runningAttempt = new AsyncLocalStorage<object>();
 
-const NO_PEERS: PeerTransport = {
+export const NO_PEERS: PeerTransport = {
   address: '',
   isTransferring: false,
   isBlocked: () => false,

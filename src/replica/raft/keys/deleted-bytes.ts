@@ -1,4 +1,5 @@
 import type { Stamps } from '../../../../machines/operations.ts';
+import { StorageError } from '../../../storage/storage-error.ts';
 import type { StateItems } from '../state-items.ts';
 
 const TOTAL = 'deleted-bytes';
@@ -14,6 +15,8 @@ const HEAP_COPIES = 24;
 const RECORD_BYTES = 48;
 /** Deletions below this share of the heap are not worth a checkpoint that later entries wait for. */
 const NEGLIGIBLE_SHARE = 1 / 8;
+/** The estimates assume the worst case, so a node attempts a deletion of up to so many times its heap. */
+const HEAP_MARGIN = 2;
 
 /**
  * Counts the disk space that deletions need. A checkpoint writes a removal record for each deleted key before it frees
@@ -23,6 +26,8 @@ const NEGLIGIBLE_SHARE = 1 / 8;
  * entries, and concurrent deletions cannot exceed the space together.
  */
 export class DeletedBytes {
+  /** The limit of this node's heap. */
+  heapBytes = Number.POSITIVE_INFINITY;
   readonly #items: StateItems;
   #total = 0;
   /** The total as of the latest checkpoint that has begun. */
@@ -73,17 +78,24 @@ export class DeletedBytes {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
       const fits = total + estimateDiskSpace(key) <= deletionLimit;
       total += estimateRemoval(key);
+      if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(total - this.#total);
       return fits;
     };
   }
 
-  /**
-   * Whether this node can apply an entry before its next checkpoint. That always holds if the leader has taken this
-   * node's own limit into account.
-   */
-  fitsHeap(stamps: Stamps, heapBytes: number): boolean {
-    if (this.unsaved <= NEGLIGIBLE_SHARE * heapBytes) return true;
-    return (stamps.deletionLimit ?? this.#total) <= this.#saved + heapBytes;
+  /** A majority with larger heaps may accept a deletion that this node can neither refuse nor apply. */
+  #haltIfTooLarge(bytes: number): void {
+    if (bytes <= HEAP_MARGIN * this.heapBytes) return;
+    const advice = 'start it with the same --max-old-space-size as the other members';
+    throw this.#items.reportDamage(
+      new StorageError('damaged', 'a deletion does not fit in the heap of this node', advice),
+    );
+  }
+
+  /** Whether this node can apply an entry before its next checkpoint. The stamp may be above its own limit. */
+  fitsHeap(stamps: Stamps): boolean {
+    if (this.unsaved <= NEGLIGIBLE_SHARE * this.heapBytes) return true;
+    return (stamps.deletionLimit ?? this.#total) <= this.#saved + this.heapBytes;
   }
 
   /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */

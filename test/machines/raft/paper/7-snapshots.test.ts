@@ -160,19 +160,19 @@ describe('Paper section 7: log truncation after a snapshot', () => {
 
   it.each([
     { items: 40, retainedBytes: 10_000, base: 1 },
-    { items: 40, retainedBytes: 10_000, lacksMemory: true, base: 2 },
+    { items: 40, retainedBytes: 10_000, freeBytes: 400, base: 2 },
     { items: 39, retainedBytes: 10_000, base: 2 },
     { items: 40, retainedBytes: 400, base: 2 },
   ])(
     'a leader keeps entries for a follower that is down only if the state is much larger, and they fit: %o',
-    ({ items, retainedBytes, lacksMemory, base }) => {
+    ({ items, retainedBytes, freeBytes, base }) => {
       const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes } });
       chart.step({ type: 'quorum.timeout' });
       chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2)));
       chart.endTurn();
       acknowledgeAll(chart, ['c']);
       chart.endTurn();
-      chart.completeCheckpoint(items, lacksMemory);
+      chart.completeCheckpoint(items, freeBytes);
       expect(chart.context.log.base.index).toBe(base);
     },
   );
