@@ -5,11 +5,17 @@ import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
+import { DueQueue } from '../../util/due-queue.ts';
 import { Prng } from '../../util/prng.ts';
 import type { ProtocolDefinition } from './definition.ts';
 import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
 
 type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
+
+type Alarm = { readonly name: string };
+
+/** The host's timer for the earliest of the chart's. After a stall, Node would not fire several in their order. */
+const NEXT_TIMER = 'protocol';
 
 export type ProtocolHost = NodeActorOptions & {
   /** Whether the chart reads the node's clock and a seeded PRNG, in place of the globals of the process. */
@@ -37,6 +43,9 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly #start: Cause;
   readonly #read: Readings | undefined;
   readonly #isDurable: boolean;
+  /** The running timers by their names, and by their due times. The queue also has cancelled ones. */
+  readonly #alarms = new Map<string, Alarm>();
+  readonly #dueAlarms = new DueQueue<Alarm>();
   /** The messages of this turn. */
   #outbox: Step['sent'] = [];
   #latestSync = 0;
@@ -114,7 +123,7 @@ export class ProtocolReplica implements Replica, NodeCore {
       const step = this.#actor.step(cause, this.#read);
       if (this.#steps.observed) for (const transition of step.transitions) emit(this.#steps, transition);
       this.#host.onStep?.(this.#id, cause, step, this.#actor);
-      for (const [name, delayMs] of step.timers) this.#updateTimer(name, delayMs);
+      if (step.timers.size > 0) this.#updateTimers(step.timers);
       for (const message of step.sent) this.#outbox.push(message);
     });
   }
@@ -134,12 +143,29 @@ export class ProtocolReplica implements Replica, NodeCore {
     if (changes.length > 0) this.#latestSync = this.#queue.write({ type: 'store', changes, counters: {} });
   }
 
-  #updateTimer(name: string, delayMs: number | null): void {
-    if (delayMs === null) return this.#ports.timers.clear(name);
-    this.#ports.timers.set(name, delayMs, () => {
-      this.#step({ type: 'timer', name });
-      this.endTurn();
-    });
+  #updateTimers(changes: Step['timers']): void {
+    const nowMs = this.#ports.nowMs();
+    const queue = this.#dueAlarms;
+    for (const [name, delayMs] of changes) {
+      this.#alarms.delete(name);
+      if (delayMs === null) continue;
+      const alarm = { name };
+      this.#alarms.set(name, alarm);
+      queue.add(nowMs + delayMs, alarm);
+    }
+    while (queue.first !== undefined && this.#alarms.get(queue.first.name) !== queue.first) queue.takeFirst();
+    const dueMs = queue.firstDueMs;
+    if (dueMs === undefined) this.#ports.timers.clear(NEXT_TIMER);
+    else this.#ports.timers.set(NEXT_TIMER, Math.max(0, dueMs - nowMs), () => this.#fireTimers(dueMs));
+  }
+
+  /** Each step removes the timer that it takes. */
+  #fireTimers(dueMs: number): void {
+    const queue = this.#dueAlarms;
+    const untilMs = Math.max(dueMs, this.#ports.nowMs());
+    while (!this.#hasStopped && queue.first !== undefined && Number(queue.firstDueMs) <= untilMs)
+      this.#step({ type: 'timer', name: queue.first.name });
+    this.endTurn();
   }
 }
 
