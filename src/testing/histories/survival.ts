@@ -74,7 +74,9 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
     ...history.invented.map(
       ({ value, node }) => `${value} was read at ${node}, but no client had written it`,
     ),
-    ...(mode === 'vv' ? [...losses, ...resurrections(history, held)] : outranked(history, held)),
+    ...(mode === 'vv'
+      ? [...losses, ...resurrections(history, held)]
+      : [...outranked(history, held), ...vanished(history)]),
   ];
   return {
     ...verdictOf(violations, unread, outcomes.length),
@@ -178,6 +180,17 @@ function outranked({ writes }: StoreHistory, held: ReadonlySet<string>): string[
     if (write?.ts === undefined || last?.ts === undefined || last.ts <= write.ts) return [];
     return [`${id} is held with ts ${write.ts}, though ${describeWrite(last)} has ts ${last.ts}`];
   });
+}
+
+/** Keys without a value, although no delete can have a later timestamp than an acknowledged write. */
+function vanished({ writes, finals }: StoreHistory): string[] {
+  const filled = new Set(finals.filter(({ values }) => values.size > 0).map(({ key }) => key));
+  const deletedAt = new Map(finals.filter(({ key }) => !filled.has(key)).map(({ key }) => [key, -1]));
+  for (const { f, key, ts = Number.POSITIVE_INFINITY } of writes.values())
+    if (f === 'delete' && ts > (deletedAt.get(key) ?? ts)) deletedAt.set(key, ts);
+  return [...writes.values()]
+    .filter(({ key, ts, forgotten }) => ts !== undefined && !forgotten && ts > (deletedAt.get(key) ?? ts))
+    .map((write) => `no node has a value after ${describeWrite(write)}, though no delete has a later ts`);
 }
 
 function unreadKeys({ writes, finals }: StoreHistory): ReadonlySet<string> {
