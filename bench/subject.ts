@@ -1,12 +1,13 @@
 import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { isServed } from '../src/testing/histories/index.ts';
-import { ClientRunner, type Observer, timeoutMsFor } from '../src/testing/processes/clients.ts';
+import { ClientRunner, type Observer } from '../src/testing/processes/clients.ts';
 import { Cluster } from '../src/testing/processes/cluster.ts';
 import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
 import { Network } from '../src/testing/processes/network.ts';
 import { Pace } from '../src/testing/processes/pace.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
+import { clientTimeoutMs } from '../src/testing/workloads/maelstrom.ts';
 import type { Call, Clients, Outcome, Workload } from '../src/testing/workloads/workload.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
 import { Prng } from '../src/util/prng.ts';
@@ -205,7 +206,7 @@ export class Subject {
     return new ClientRunner(clients, {
       network: this.#network,
       observer,
-      timeoutMs: timeoutMsFor(0),
+      timeoutMs: clientTimeoutMs({}, 0, false),
       nowMs: monotonicMs,
       replies: this.#workload.replies,
       firstClient: this.#rounds * 10_000,

@@ -27,6 +27,7 @@ import {
   type Task,
   type Writes,
 } from '../testing/simulator/task.ts';
+import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
@@ -54,7 +55,8 @@ export async function simCommand(args: readonly string[], openPool = processPool
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) {
     const protocol = await registerProtocol(given.protocol);
-    given.fixed.protocol = { file: given.protocol, workload: protocol.workload, nodes: countNodes(protocol) };
+    const { workload, network, failures } = protocol;
+    given.fixed.protocol = { file: given.protocol, workload, network, failures, nodes: countNodes(protocol) };
     given.fixed.settings = given.settings;
     if (protocol.workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
   }
@@ -112,6 +114,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
   let unseen: Outcome['unseen'];
+  let successes: Successes = {};
   /** Acknowledged writes of lww-kv over all runs. */
   const writes = new Map<Mode, Writes>();
   try {
@@ -125,6 +128,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
       seeds.learn(last.index, outcome.reached);
       virtualSeconds += outcome.virtualSeconds;
       unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
+      successes = mergeSuccesses(successes, outcome.successes);
       if (outcome.failure !== null) break;
       if (showsProgress) progress.show(() => `${last.index + 1} of ${runs} seeds`);
       if (outcome.writes === null) continue;
@@ -140,6 +144,14 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     await pool.close();
   }
   if (!(await conclude(given, optionsOf(last.index), last.result))) return 1;
+  const assumptions = last.result?.outcome?.assumptions;
+  if (assumptions !== undefined && !json) print(`Assumptions: ${assumptions}.`);
+  const noSuccess = describeNoSuccess(successes);
+  if (noSuccess !== null) {
+    const failure = `${noSuccess} in ${runs} runs; try fewer faults, or a longer --time-limit`;
+    print(json ? JSON.stringify({ valid: false, failure, assumptions }) : `FAILED: ${failure}.`);
+    return 1;
+  }
   if (json) return 0;
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
@@ -271,8 +283,8 @@ async function watchAgain(
   await observers?.close();
   await report(given, run, diagnoser);
   const isSame = run.outcome.traceHash === outcome.traceHash && run.outcome.failure === outcome.failure;
-  if (!isSame)
-    warn(`seed ${options.seed} gave a different run the second time; this is a bug in the simulator`);
+  const cause = options.protocol ? 'the chart is not deterministic' : 'this is a bug in the simulator';
+  if (!isSame) warn(`seed ${options.seed} gave a different run the second time; ${cause}`);
   return isSame;
 }
 

@@ -184,6 +184,10 @@ export type FaultyCluster = {
   readonly nodes: readonly FaultyNode[];
   /** Draws a node; null if this fault already affects that node. @param leader draw the leader, if there is one */
   draw(leader?: boolean): FaultyNode | null;
+  /** Draws one of the nodes that have sent the latest messages to other nodes. */
+  drawSender?(): FaultyNode | null;
+  /** The nodes that have crashed for good. Only for a protocol that assumes crash-stop failures. */
+  readonly stopped?: Set<string> | undefined;
   /** Blocks all messages on these links. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void;
   /** @param links all links if absent. @returns a function that undoes it */

@@ -122,6 +122,10 @@ export function someFault(
   });
 }
 
+export function hasCrashes(injections: readonly Injection[]): boolean {
+  return someFault(injections, ({ stops }) => stops === 'down');
+}
+
 /** The share of its other faults that a seed keeps beside one that needs elections to succeed. */
 const SHARE_BESIDE_ELECTIONS = 0.25;
 

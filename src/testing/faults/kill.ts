@@ -4,22 +4,37 @@ import type { Fault, FaultyCluster, FaultyNode, InjectedFault, WriteOutcome } fr
 export const TORN = 'an unfinished write is partially persisted';
 
 /** A node crashes, and restarts from its disk. */
-export const kill: Fault<'leader' | 'torn' | null> = {
+export const kill: Fault<'leader' | 'sender' | 'torn' | null> = {
   name: 'kill',
   colour: '#c4232b',
   stops: 'down',
   help: 'a node crashes, loses its unsynced writes, and restarts',
-  parameter: { words: { leader: 'the leader', torn: TORN } },
+  parameter: { words: { leader: 'the leader', sender: 'a node that has just sent a message', torn: TORN } },
   needsDisk: true,
   perSecond: 0.2,
   isTraced: true,
   damagesRecords: (how) => how === 'torn',
   drawn: { share: 0.5, as: ['@0.1', '@0.5', ':leader@0.3', ':torn@0.5'] },
   inject(cluster, how) {
-    const node = cluster.draw(how === 'leader');
-    return node === null || node.isDown ? null : killed(cluster, [node], how === 'torn' ? 'torn' : 'lost');
+    const node = how === 'sender' ? cluster.drawSender?.() : cluster.draw(how === 'leader');
+    return node ? killOne(cluster, node, how === 'torn' ? 'torn' : 'lost') : null;
   },
 };
+
+/** Crashes a node, unless it is down. With crash-stop failures it stays down, so only a minority may crash, or one of two. */
+export function killOne(
+  cluster: FaultyCluster,
+  node: FaultyNode,
+  outcome: WriteOutcome,
+): InjectedFault | null {
+  const { stopped, nodes } = cluster;
+  if (node.isDown) return null;
+  if (stopped === undefined) return killed(cluster, [node], outcome);
+  if (stopped.size >= (nodes.length === 2 ? 1 : Math.floor((nodes.length - 1) / 2))) return null;
+  stopped.add(node.name);
+  cluster.crash(node, outcome);
+  return { nodes: [node.name], text: 'stays down' };
+}
 
 /** Crashes these nodes. They restart together. */
 export function killed(

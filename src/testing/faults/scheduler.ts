@@ -12,7 +12,7 @@ import type {
 } from './fault.ts';
 import type { Injection, TimedFault } from './grammar.ts';
 import { FAULTS } from './index.ts';
-import { kill, killed } from './kill.ts';
+import { kill, killOne } from './kill.ts';
 
 export type FaultSchedulerOptions = {
   /** Virtual or real time, in milliseconds. */
@@ -42,7 +42,8 @@ type Open = {
 /** A fault of the nemesis, with its parameter. */
 type Planned = {
   readonly fault: Fault;
-  readonly targetsLeader: boolean;
+  readonly parameter: Injection['parameter'];
+  readonly prng: Prng;
   inject(): InjectedFault | null;
 };
 
@@ -58,6 +59,9 @@ const EARLY_MS = [100, 1000] as const;
 const RETRY_MS = 100;
 /** The share of its turn for which a fault lasts at least, if it has waited for its target. */
 const LEAST_TURN_SHARE = 0.5;
+/** A fault with `:sender` follows each message with this chance, after less time than a message takes. */
+const SENDER_SHARE = 0.2;
+const SENDER_DELAY_MS = 0.01;
 
 /** Starts the faults of a run, each at its own rate, and ends them. */
 export class FaultScheduler {
@@ -72,6 +76,10 @@ export class FaultScheduler {
   readonly #open = new Set<Open>();
   /** The active phases that end early on a condition. */
   readonly #waiting = new Map<Open, { readonly until: () => boolean; readonly expire: () => void }>();
+  /** The faults with `:sender` that wait for a message, each with the function that begins it. */
+  readonly #awaitingSender = new Map<Planned, () => void>();
+  /** When each node has sent its latest message. */
+  readonly #sentMs = new Map<string, number>();
   #isOver = false;
 
   constructor(options: FaultSchedulerOptions) {
@@ -93,7 +101,7 @@ export class FaultScheduler {
         if (injection.fault !== fault.name) continue;
         const cluster = this.#clusterFor(fault, own.fork());
         const inject = () => this.#inject(fault, cluster, injection.parameter);
-        const planned = { fault, inject, targetsLeader: injection.parameter === 'leader' };
+        const planned = { fault, inject, parameter: injection.parameter, prng: cluster.prng };
         const perSecond = injection.perSecond ?? fault.perSecond;
         if (injection.perSecond === null && load !== undefined) {
           const turns =
@@ -106,7 +114,8 @@ export class FaultScheduler {
           // Many bugs need a fault during the first election, or before the first entries are on all disks.
           const isEarly = load === undefined && cluster.prng.chance(EARLY_SHARE);
           const firstMs = isEarly ? cluster.prng.between(...EARLY_MS) : cluster.prng.waitMs(perSecond);
-          this.#often(perSecond, planned, cluster.prng, firstMs);
+          // Some protocols send all their messages at the start.
+          this.#often(perSecond, planned, isEarly && planned.parameter === 'sender' ? 0 : firstMs);
         }
       }
     }
@@ -141,7 +150,7 @@ export class FaultScheduler {
     const { prng } = this.#options;
     this.#begin(
       kill,
-      () => killed(this.#clusterFor(kill, prng), [node], outcome),
+      () => killOne(this.#clusterFor(kill, prng), node, outcome),
       () => forMs,
     );
   }
@@ -149,6 +158,17 @@ export class FaultScheduler {
   /** Ends the phases whose moment has come, right after the current event. Call it after each step of a node. */
   observe(): void {
     for (const { until, expire } of this.#waiting.values()) if (until()) this.#options.clock.after(0, expire);
+  }
+
+  /** Call it when a node sends a message to a node. */
+  observeSend(node: string): void {
+    const { clock } = this.#options;
+    this.#sentMs.set(node, clock.nowMs);
+    for (const [planned, begin] of this.#awaitingSender) {
+      if (!planned.prng.chance(SENDER_SHARE)) continue;
+      this.#awaitingSender.delete(planned);
+      clock.after(SENDER_DELAY_MS, () => this.#isOver || begin());
+    }
   }
 
   /** Ends all faults, and starts no others. */
@@ -167,11 +187,13 @@ export class FaultScheduler {
     return injected;
   }
 
-  #often(perSecond: number, planned: Planned, prng: Prng, waitMs = prng.waitMs(perSecond)): void {
+  #often(perSecond: number, planned: Planned, waitMs = planned.prng.waitMs(perSecond)): void {
+    const { prng } = planned;
     const begin = () => {
       this.#begin(planned.fault, planned.inject, ({ lastsMs = LASTS_MS }) => prng.between(...lastsMs));
-      this.#often(perSecond, planned, prng);
+      this.#often(perSecond, planned);
     };
+    if (waitMs === 0) return this.#awaitTarget(planned, begin);
     this.#options.clock.after(
       waitMs,
       () => this.#awaitTarget(planned, begin),
@@ -200,8 +222,9 @@ export class FaultScheduler {
     if (this.#isOver) return;
     const { clock, expectsLeader } = this.#options;
     const mustWait =
-      planned.targetsLeader && expectsLeader() && this.#findLeader(planned.fault) === undefined;
+      planned.parameter === 'leader' && expectsLeader() && this.#findLeader(planned.fault) === undefined;
     if (mustWait) clock.after(RETRY_MS, () => this.#awaitTarget(planned, begin, waitedMs + RETRY_MS));
+    else if (planned.parameter === 'sender') this.#awaitingSender.set(planned, () => begin(0));
     else begin(waitedMs);
   }
 
@@ -294,8 +317,18 @@ export class FaultScheduler {
       const node = leader ?? prng.pick(cluster.nodes);
       return this.#isAffected(fault, node) ? null : node;
     };
+    const drawSender = () => {
+      const latestMs = Math.max(...this.#sentMs.values());
+      const senders = cluster.nodes.filter(({ name }) => this.#sentMs.get(name) === latestMs);
+      return senders.length === 0 ? null : prng.pick(senders);
+    };
     const cut = (links: readonly Link[]) => this.#cut(links);
-    return Object.create(cluster, { prng: { value: prng }, draw: { value: draw }, cut: { value: cut } });
+    return Object.create(cluster, {
+      prng: { value: prng },
+      draw: { value: draw },
+      drawSender: { value: drawSender },
+      cut: { value: cut },
+    });
   }
 
   /** Finds a running leader that this fault does not affect yet. A killed process may not have exited yet. */

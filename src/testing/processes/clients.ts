@@ -120,11 +120,6 @@ export type Observer = {
   ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void;
 };
 
-/** The timeout of a client: Maelstrom's limit, which grows with the latency of the network. */
-export function timeoutMsFor(meanLatencyMs: number): number {
-  return Math.max(1000, 10 * meanLatencyMs);
-}
-
 export type ClientRunnerOptions = ClientOptions & {
   readonly network: Network;
   readonly observer: Observer;

@@ -25,6 +25,8 @@ export type ClusterOptions = {
   readonly setup?: Request | undefined;
   /** Called when a node ends by itself after it has answered `init`. */
   readonly onExit: (node: string, how: string) => void;
+  /** Called when a fault has ended a process, and all its output is read. */
+  readonly onCrash?: (node: string) => void;
   /** Called for each line of a node's trace; if absent, traces are not read. */
   readonly onTraceLine?: ((node: string, line: string) => void) | undefined;
   /** Called for each line that a node writes to stderr. */
@@ -219,7 +221,9 @@ export class Member {
   /** Kills the process as a fault; resolves when the process is gone. */
   async crash(): Promise<void> {
     this.#paused = false;
-    await this.process.crash();
+    const { network, onCrash } = this.#options;
+    await network.crash(this.process);
+    onCrash?.(this.id);
   }
 
   pause(): void {

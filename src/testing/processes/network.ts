@@ -4,6 +4,8 @@ import type { Tracer } from '../../trace/tracer.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
+import { type Assumptions, Channels } from '../faults/assumptions.ts';
+import type { Injection } from '../faults/grammar.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import { createServices, type Service } from '../workloads/services.ts';
 import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
@@ -29,6 +31,10 @@ export type Latency = {
 export type NetworkOptions = {
   readonly latency: Latency;
   readonly prng: Prng;
+  /** What a user's protocol assumes, and the faults that may break that. */
+  readonly protocol?:
+    | { readonly assumptions: Assumptions; readonly nemesis: readonly Injection[] }
+    | undefined;
   /** Milliseconds since the run began. */
   readonly nowMs: () => number;
   /** Called when a node does something that Maelstrom would reject. */
@@ -72,6 +78,12 @@ export class Network {
   readonly #early = new Map<string, (() => void)[]>();
   /** The current faults of links between nodes. */
   readonly links: Links;
+  /** Only for a user's protocol. */
+  readonly channels: Channels | undefined;
+  /** When the delays of all messages so far will have passed. */
+  arrivedMs = 0;
+  /** The nodes that a fault is ending. Their messages wait until it is decided which ones are lost. */
+  readonly #crashing = new Set<string>();
   /** A separate PRNG, so that faults do not change the other random draws. */
   readonly #faultPrng: Prng;
   readonly onViolation: (node: string, problem: string) => void;
@@ -85,6 +97,21 @@ export class Network {
     this.#delayed = new DelayLine(options.nowMs);
     this.#faultPrng = options.prng.fork();
     this.#services = createServices(options.prng.fork());
+    const { protocol } = options;
+    const isReachable = (src: string, dest: string) =>
+      !this.#crashing.has(src) &&
+      this.#findObstacle(src, dest) === null &&
+      this.#nodes.get(dest)?.hasOutput === true;
+    this.channels = protocol && new Channels(protocol.assumptions, protocol.nemesis, isReachable);
+  }
+
+  /** Kills a process as a fault, and resolves when it is gone. */
+  async crash(node: NodeProcess): Promise<void> {
+    this.#crashing.add(node.id);
+    await node.crash(this.#options.protocol?.assumptions.network.lossy === false);
+    this.#crashing.delete(node.id);
+    this.channels?.crash(node.id, this.#faultPrng);
+    this.channels?.release();
   }
 
   /** From now on, this process receives the messages to its node. */
@@ -97,6 +124,7 @@ export class Network {
   reserve(node: string, client: string | null): void {
     if (client === null) this.#reserved.delete(node);
     else this.#reserved.set(node, client);
+    this.channels?.release();
   }
 
   attachClient(id: string, inbox: ClientInbox): void {
@@ -185,8 +213,10 @@ export class Network {
   }
 
   #after(delayMs: number, run: () => void): void {
-    if (delayMs === 0) run();
-    else this.#delayed.sendAt(this.#options.nowMs() + delayMs, run);
+    if (delayMs === 0) return run();
+    const dueMs = this.#options.nowMs() + delayMs;
+    this.arrivedMs = Math.max(this.arrivedMs, dueMs);
+    this.#delayed.sendAt(dueMs, run);
   }
 
   #carry(sender: string, message: Message, text: string): void {
@@ -197,14 +227,21 @@ export class Network {
     const delayMs = this.#clients.has(src) ? 0 : this.#drawDelayMs();
     const copies = deliveriesOf(this.links.faultOf(src, dest), this.#faultPrng);
     if (copies.length === 0) this.#lose(transit, 'loss');
-    for (const laterMs of copies) this.#after(delayMs + laterMs, () => this.#arrive(transit, src, dest));
+    const arrive = () => this.#arrive(transit, src, dest);
+    const lose = () => this.#lose(transit, 'loss');
+    for (const laterMs of copies)
+      this.#after(delayMs + laterMs, this.channels?.send(src, dest, { arrive, lose }) ?? arrive);
+  }
+
+  #findObstacle(src: string, dest: string): keyof Network['lost'] | null {
+    if (this.links.isCut(src, dest)) return 'partition';
+    return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest) as NodeProcess);
   }
 
   #arrive(transit: Transit, src: string, dest: string): void {
     // The current process of the node: it may have restarted since the message was sent.
     const node = this.#nodes.get(dest) as NodeProcess;
-    const state = this.#reserved.has(dest) ? 'down' : obstacleAt(node);
-    const obstacle = this.links.isCut(src, dest) ? 'partition' : state;
+    const obstacle = this.#findObstacle(src, dest);
     if (obstacle !== null || node.hasOutput) this.#deliver(transit, node, obstacle);
     else this.#early.get(dest)?.push(() => this.#deliver(transit, node, null));
   }

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { PassThrough, Readable } from 'node:stream';
-import { sleep } from '../../host/clock.ts';
+import { pause, pollUntil, sleep } from '../../host/clock.ts';
 import { createLineWriter, type LineWriter } from '../../host/line-writer.ts';
 import { createLineSplitter } from '../../host/lines.ts';
 import { type Program, whyNotStarted } from './program.ts';
@@ -28,6 +28,8 @@ const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
 const OUTBOX_LIMIT = 64 * 1024 * 1024;
 const STOP_TIMEOUT_MS = 1000;
 const DRAIN_TIMEOUT_MS = 500;
+/** How long a process may take to handle its remaining input before a crash. */
+const FINISH_TIMEOUT_MS = 30_000;
 const TAIL_CHARACTERS = 2000;
 
 export class NodeProcess {
@@ -75,7 +77,7 @@ export class NodeProcess {
         end(
           signal === null ? `exited with status ${code}` : `was killed by ${signal}`,
           // If the process ended by itself before the kill, it has crashed nonetheless.
-          this.#stopping || (this.#killedByFault && signal === 'SIGKILL'),
+          this.#stopping || (this.#killedByFault && (signal === 'SIGKILL' || stdin.writableEnded)),
         ),
       );
       this.#child.once('error', (error) =>
@@ -149,9 +151,16 @@ export class NodeProcess {
    * Kills the process as a fault (kill -9). All output from before is still read: it may contain a reply to a client,
    * and the restarted node must remember that operation.
    * Resolves when the process is gone, and its files are free.
+   * @param finishesInput whether it first handles all that it was sent, so that the crash loses none of those messages
    */
-  async crash(): Promise<void> {
+  async crash(finishesInput = false): Promise<void> {
+    if (finishesInput) this.resume();
     this.#killedByFault = true;
+    if (finishesInput) {
+      await pollUntil(() => this.#outbox.length === 0, FINISH_TIMEOUT_MS);
+      this.#child.stdin?.end();
+      await Promise.race([this.ended, pause(FINISH_TIMEOUT_MS)]);
+    }
     this.#outbox.stop();
     this.#child.kill('SIGKILL');
     await this.ended;

@@ -1,10 +1,8 @@
 import { join } from 'node:path';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
-import { FAULTS } from '../faults/index.ts';
-import type { PropertyMonitor } from '../scenario/property-monitor.ts';
+import type { PropertyMonitor } from '../simulator/property-monitor.ts';
 import type { Mix, Settings, Workload } from '../workloads/workload.ts';
-import { timeoutMsFor } from './clients.ts';
 import type { ClusterOptions } from './cluster.ts';
 import type { Latency } from './network.ts';
 
@@ -57,14 +55,6 @@ export type RunHost = {
   /** Receives the trace; if absent, nothing is recorded. */
   readonly trace?: TraceHost | null;
 };
-
-/** How long clients wait for a reply. If nodes are killed, a long wait would leave restarted nodes without requests. */
-export function timeoutMsOf({ workload, latency, nemesis }: RunOptions): number {
-  const kills = FAULTS.some(
-    ({ name, stops }) => stops === 'down' && nemesis.some(({ fault }) => fault === name),
-  );
-  return (kills ? undefined : workload.timeoutMs) ?? timeoutMsFor(latency.meanMs);
-}
 
 /** The arguments that a run adds to those of its program. @param dataDir the parent of the nodes' directories */
 export function argsOf(node: string, options: RunOptions, dataDir: string | null): string[] {

@@ -6,10 +6,12 @@ import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
-import { someFault } from '../faults/grammar.ts';
+import { hasCrashes, someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
+import { isLiveness } from '../scenario/protocol.ts';
+import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { Cluster, StartError } from './cluster.ts';
@@ -19,7 +21,7 @@ import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
-import { argsOf, type RunHost, type RunOptions, timeoutMsOf } from './run-options.ts';
+import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;
@@ -27,6 +29,8 @@ const ASK_TIMEOUT_MS = 1000;
 const SETTLE_TIMEOUT_MS = 10_000;
 /** The number of the run's own first client, above those of the load and those that send `init`. */
 const FIRST_CLIENT = 2_000_001;
+/** The most that the timers of a protocol add to the time for which its goals are watched. */
+const MAX_TIMER_WAIT_MS = 60_000;
 const ONLY_ERRORS = 'answers only with errors after the load, which Maelstrom allows';
 const UNHOOKED =
   'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
@@ -59,6 +63,8 @@ export class Run {
   readonly trace: RunTrace | null;
   readonly #cluster: Cluster;
   readonly #clocks: WallClocks | undefined;
+  /** @see FaultyCluster.stopped */
+  readonly #stopped = new Set<string>();
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
   #clients = FIRST_CLIENT;
@@ -69,13 +75,14 @@ export class Run {
     this.#host = host;
     this.#startMs = nowMs();
     this.#prng = new Prng(options.seed);
-    this.#timeoutMs = timeoutMsOf(options);
+    this.#timeoutMs = clientTimeoutMs(options.workload, options.latency.meanMs, hasCrashes(options.nemesis));
     interrupted.addEventListener('abort', () => this.#abandon.abort());
     // Every wait in the run listens to one of these signals.
     setMaxListeners(0, this.#abandoned, this.#healed.signal);
     this.trace = trace ? new RunTrace(trace, this.#startMs, () => this.sinceStartMs()) : null;
     this.network = new Network({
       latency: options.latency,
+      protocol: monitor && { assumptions: monitor.protocol, nemesis: options.nemesis },
       prng: this.#prng.fork(),
       nowMs: () => this.sinceStartMs(),
       onTraffic: (event, text) =>
@@ -83,7 +90,10 @@ export class Run {
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
       onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause & { readings: number[] })),
-      onPeerMessage: (message) => this.leaders.watch(message),
+      onPeerMessage: (message) => {
+        this.leaders.watch(message);
+        this.#faults?.observeSend(message.src);
+      },
       tracer: this.trace?.tracer ?? null,
     });
     if (!options.program.isOurs && someFault(options.nemesis, ({ shiftsClocks }) => shiftsClocks))
@@ -96,6 +106,7 @@ export class Run {
       variablesOf: (node) => this.#clocks?.variablesOf(node),
       setup: options.workload.setup?.(options.nodes, options.settings),
       onExit: (node, how) => this.#lose(node, how),
+      onCrash: (node) => monitor?.observeCrash(node),
       onTraceLine: this.trace?.takeLine,
       onStderrLine: options.logs?.includes('stderr')
         ? (node, line) => host.log?.(this.sinceStartMs(), `${node}: ${line}`)
@@ -107,9 +118,9 @@ export class Run {
     });
   }
 
-  /** The latest known members of the cluster. */
+  /** The latest known members of the cluster, without those that have crashed for good. */
   get members(): readonly string[] {
-    return this.#faulty?.memberNames ?? this.options.nodes;
+    return (this.#faulty?.memberNames ?? this.options.nodes).filter((name) => !this.#stopped.has(name));
   }
 
   /** All faults so far. */
@@ -164,19 +175,30 @@ export class Run {
         : undefined,
       observer: this.recorder,
       nowMs: this.#host.nowMs,
-      firstClient: nodes.length + 1,
+      // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
+      firstClient: workload.script ? 1 : nodes.length + 1,
     });
     try {
       await this.#loadAndFaults(runner);
+      await this.#settle();
       // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
       if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
-      if (!this.#abandoned.aborted)
-        this.findings.requireEachKind(this.recorder.events, workload.eachKindMustSucceed === true);
+      if (!this.#abandoned.aborted) this.#requireSuccesses();
     } finally {
       runner.close();
       this.network.close();
       await this.#cluster.stop();
     }
+  }
+
+  #requireSuccesses(): void {
+    const { workload } = this.options;
+    const { events } = this.recorder;
+    this.findings.requireEachKind(events, workload.eachKindMustSucceed === true);
+    // Maelstrom does not ask this of key-value stores, but `sim` asks it of every protocol.
+    const text = this.#host.monitor && describeNoSuccess(successesIn(workload, events));
+    if (text && this.findings.count === 0)
+      this.#note('no-success', this.members.join(' '), `ran, but ${text}`);
   }
 
   /** @returns false if they did not start, which is a finding */
@@ -219,6 +241,7 @@ export class Run {
       network: this.network,
       processes: this.#cluster.members,
       clocks: this.#clocks,
+      stopped: this.#host.monitor?.protocol.failures === 'crash-stop' ? this.#stopped : undefined,
       founders: this.options.nodes,
       leader: () => this.leaders.leader,
       ask: (node, request) => this.#ask(node, request),
@@ -244,6 +267,7 @@ export class Run {
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
         this.recorder.nemesis(fault, nodes);
+        this.network.channels?.release();
         this.#tell(text === '' ? fault.replace(/-end$/, ' ends') : `${fault}: ${text}`);
       },
       tracer: this.trace?.tracer ?? null,
@@ -266,9 +290,32 @@ export class Run {
     this.trace?.tracer.fault({ fault: 'recovery', text: 'all faults end, and every node runs' });
   }
 
+  /** Gives the nodes time to converge, and to reach the goals of their protocol. */
+  async #settle(): Promise<void> {
+    const { workload, settleMs = 0 } = this.options;
+    const { monitor } = this.#host;
+    if (this.#abandoned.aborted || !(workload.settles || monitor?.protocol.properties.some(isLiveness)))
+      return;
+    this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
+    // A fault lasts until the last message that it has delayed arrives.
+    if (monitor)
+      await sleepActive(Math.max(0, this.network.arrivedMs - this.sinceStartMs()), this.#abandoned);
+    const horizonFor = (longestDelayMs: number) => {
+      const timersMs = Math.min(3 * longestDelayMs, MAX_TIMER_WAIT_MS);
+      return { deadlineMs: settleMs + timersMs, stableMs: Math.max(settleMs / 2, timersMs) };
+    };
+    let leftMs = workload.settles ? settleMs : 0;
+    for (const waitMs of monitor?.watchGoals(this.faults.length > 0, horizonFor) ?? []) {
+      await sleepActive(waitMs, this.#abandoned);
+      if (this.#abandoned.aborted) return;
+      leftMs -= waitMs;
+    }
+    await sleepActive(Math.max(0, leftMs), this.#abandoned);
+  }
+
   /** Checks that every node answers, and that stores hold the same data. */
   async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
-    const { recoveryTimeoutMs: limitMs, workload, settleMs = 0 } = this.options;
+    const { recoveryTimeoutMs: limitMs, workload } = this.options;
     const { members } = this;
     const options: RecoveryOptions = {
       workload: workload.name,
@@ -279,10 +326,6 @@ export class Run {
       onLate: (node, problem) => this.#noteLate(node, problem, limitMs),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
-    if ((workload.settles || this.#host.monitor?.isWaiting) && !this.#abandoned.aborted) {
-      this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
-      await sleepActive(settleMs, this.#abandoned);
-    }
     if (workload.nodesMustAgree) {
       // These calls are not in the history.
       const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };

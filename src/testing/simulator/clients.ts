@@ -23,8 +23,11 @@ export type ClientsOptions = {
   readonly keys: number;
   /** The size of written values in messages; 0 for plain numbers. The history always contains numbers. */
   readonly valueBytes: number;
-  /** Whether clients pause before they repeat a final call. A user's node may refuse it for ever. */
-  readonly backsOff?: boolean;
+  /**
+   * For a user's protocol, clients behave as Maelstrom's: they are named c1, c2 and so on, count `msg_id` from 1, and
+   * send each request once. They also pause before another final call, because a node may refuse it for ever.
+   */
+  readonly maelstrom?: { readonly timeoutMs: number } | undefined;
   /** Called when an operation has ended. */
   onEnd(ended: EndedCall): void;
 };
@@ -48,6 +51,7 @@ export class Clients {
   readonly #drawn: Drawn;
   /** The latest request of each client: how often it was sent, and how many copies and answers were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
+  readonly #addresses = new Map<string, string>();
   #processes = 0;
   /** The number of clients that `single` has added. */
   singles = 0;
@@ -63,6 +67,19 @@ export class Clients {
     };
     const { workload, count, nodes, keys } = options;
     this.#drawn = workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys });
+  }
+
+  get timeoutMs(): number {
+    return this.#options.maelstrom?.timeoutMs ?? CLIENT_TIMEOUT_MS;
+  }
+
+  /** The name that nodes see for a client. */
+  addressOf(label: string): string {
+    const { maelstrom, workload } = this.#options;
+    if (maelstrom === undefined || workload.script !== undefined) return label;
+    const address = this.#addresses.get(label) ?? `c${this.#addresses.size + 1}`;
+    this.#addresses.set(label, address);
+    return address;
   }
 
   /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
@@ -99,14 +116,14 @@ export class Clients {
       const send = () => {
         if (this.#network.isUp(call.node))
           this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {});
-        else this.#schedule.after(RECONNECT_MS, send);
+        else if (this.#schedule.nowMs <= untilMs) this.#schedule.after(RECONNECT_MS, send);
       };
       this.#schedule.after(fromMs + this.#prng.between(0, spanMs), send);
     }
   }
 
   #retry(attempt: () => void): void {
-    if (this.#options.backsOff) this.#schedule.after(REPEAT_MS, attempt);
+    if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, attempt);
     else attempt();
   }
 
@@ -155,7 +172,7 @@ export class Clients {
   }
 
   #perform(
-    name: string,
+    label: string,
     client: number,
     process: number,
     call: Call,
@@ -164,7 +181,9 @@ export class Clients {
     const { node, operation } = call;
     const { f, session } = operation;
     this.recorder.began(process, call);
-    const msgId = this.recorder.events.length;
+    const { maelstrom } = this.#options;
+    const name = this.addressOf(label);
+    const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const startedMs = this.#schedule.nowMs;
     const request = { msgId, sent: 0, lost: 0 };
     this.#requests.set(name, request);
@@ -179,12 +198,12 @@ export class Clients {
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome);
     };
-    const timeout = this.#schedule.after(CLIENT_TIMEOUT_MS, () => end('no answer'));
+    const timeout = this.#schedule.after(this.timeoutMs, () => end('no answer'));
     this.#network.attachClient(name, (reply) => {
       if (reply.in_reply_to === msgId) end(this.#shrunk(reply));
     });
     const body = { ...this.#grown(call.request as Body), msg_id: msgId };
-    const isRepeated = session !== undefined && (f === 'read' || f === 'ryw_read');
+    const isRepeated = !maelstrom && session !== undefined && (f === 'read' || f === 'ryw_read');
     const send = () => {
       if (isOver) return;
       const isUp = this.#network.isUp(node);

@@ -61,6 +61,8 @@ export class Cluster {
   readonly refused: string[] = [];
   readonly faults: FaultScheduler;
   readonly #options: ClusterOptions;
+  /** @see FaultyCluster.stopped */
+  readonly #stopped = new Set<string>();
   #syncMs: number;
   #isFounded = false;
   /** The number of requests that the operator has sent. */
@@ -91,12 +93,17 @@ export class Cluster {
   /** Starts all nodes except the spares, and starts the faults. */
   start(): void {
     const { nemesis, timedFaults, protocol, syncMs } = this.#options.options;
-    // A user's nodes start at the same moment, so that only faults can lose their first messages.
-    if (protocol !== undefined) this.#syncMs = 0;
-    for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
-    this.#syncMs = syncMs;
+    const startNodes = () => {
+      for (const host of this.hosts) if (this.names.includes(host.name)) host.start();
+    };
+    if (protocol === undefined) startNodes();
     if (timedFaults === undefined) this.faults.begin(nemesis);
     else for (const inject of timedFaults) this.faults.repeat(inject);
+    if (protocol === undefined) return;
+    // A user's nodes start at the same moment, so that faults, and only faults, can lose their first messages.
+    this.#syncMs = 0;
+    startNodes();
+    this.#syncMs = syncMs;
   }
 
   /** Ends all faults, and starts every node whose disk is not damaged. */
@@ -117,7 +124,7 @@ export class Cluster {
     for (const host of this.hosts) if (host.hasRun) this.#revive(host);
     for (const { name, isDown, hasRun } of this.hosts) {
       invariant(
-        !isDown || !hasRun || this.refused.includes(name),
+        !isDown || !hasRun || this.refused.includes(name) || this.#stopped.has(name),
         'every node runs after healing',
         () => name,
       );
@@ -161,8 +168,10 @@ export class Cluster {
       onFailure: () => this.#reviveLater(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
-        if (dest.startsWith('c') || SERVICE_NAMES.includes(dest)) network.sendForClient(src, dest, body);
-        else network.send(src, dest, body);
+        if (dest.startsWith('c')) return network.sendForClient(src, dest, body);
+        if (SERVICE_NAMES.includes(dest)) return network.sendForService(src, dest, body);
+        network.send(src, dest, body);
+        this.faults.observeSend(src);
       },
     });
     network.attach(
@@ -233,6 +242,7 @@ export class Cluster {
       get nodes() {
         return hosts();
       },
+      stopped: this.#options.options.protocol?.failures === 'crash-stop' ? this.#stopped : undefined,
       cut: (links) => network.links.cut(links),
       disturb: (fault, links) => network.links.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),
@@ -292,7 +302,7 @@ export class Cluster {
   /** Starts a node from its disk, unless it runs. If the disk cannot be used, the node stays down. */
   #start(host: SimulatedHost): void {
     const { name, isDown, hasRun } = host;
-    if (!isDown) return;
+    if (!isDown || this.#stopped.has(name)) return;
     if (!this.names.includes(name)) this.names.push(name);
     const text = `${name} starts ${hasRun ? 'again, from its disk' : 'for the first time'}`;
     this.#options.tracer?.fault({ fault: 'restart', nodes: [name], text });

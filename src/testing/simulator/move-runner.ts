@@ -1,7 +1,7 @@
 import { raftStepper } from '../../replica/raft/raft-core.ts';
 import type { Prng } from '../../util/prng.ts';
 import { clockSkew } from '../faults/clock-skew.ts';
-import { kill, killed } from '../faults/kill.ts';
+import { kill, killOne } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
 import { slowDisk } from '../faults/slow-disk.ts';
 import type { Clients } from './clients.ts';
@@ -53,7 +53,7 @@ export class MoveRunner {
     const [a = '', b = ''] = nodes;
     switch (verb) {
       case 'kill':
-        return faults.impose(kill, (cluster) => (host.isDown ? null : killed(cluster, [host], 'lost')));
+        return faults.impose(kill, (cluster) => killOne(cluster, host, 'lost'));
       case 'start':
         return faults.lift(({ stops }, affected) => stops !== undefined && affected.includes(a));
       case 'cut':

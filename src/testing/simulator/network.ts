@@ -1,6 +1,7 @@
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
+import type { Channels } from '../faults/assumptions.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import type { Schedule } from './schedule.ts';
 import type { Trace } from './trace.ts';
@@ -58,6 +59,8 @@ export class Network {
   readonly #addresses = new Map<string, Address>();
   /** The current faults of links. */
   readonly links: Links;
+  /** Only for a user's protocol. Its messages are always lines, because a `Packet` reserves the field `from`. */
+  channels: Channels | null = null;
   #delayMs: readonly [number, number];
   /** For links with a limited bandwidth: when each link has transmitted everything that was sent. */
   readonly #idleMs = new Map<string, number>();
@@ -136,16 +139,23 @@ export class Network {
       this.#trace.add(`${this.#schedule.moment} ${src} -x ${dest} ${type} lost`);
       return;
     }
-    const packet = new Packet(src, dest, body);
+    const packet = this.channels === null ? new Packet(src, dest, body) : lineOf(src, dest, body);
     const asLine = this.#goesAsLine();
     const [leastMs, mostMs] = this.#delayMs;
     const queuedMs = Number.isFinite(fault.bandwidthMb) ? this.#queue(packet, fault.bandwidthMb) : 0;
     const tookMs = this.#prng.between(leastMs, mostMs) + firstMs + queuedMs;
     if (tookMs > mostMs) this.onLossOrDelay(src, dest, type);
-    this.#carry(packet, body, asLine, tookMs, id);
+    this.#carry(packet, body, asLine, tookMs, id, this.channels);
     if (secondMs === undefined) return;
     this.duplicated += 1;
-    this.#carry(packet, body, asLine, secondMs, id);
+    this.#carry(packet, body, asLine, secondMs, id, this.channels);
+  }
+
+  /** Sends a message between a node and one of Maelstrom's services. It takes time, but no fault affects it. */
+  sendForService(src: string, dest: string, body: Body): void {
+    this.sent.count(String(body.type), this.#schedule.nowMs);
+    const delayMs = this.#prng.between(...this.#delayMs);
+    this.#carry(lineOf(src, dest, body), body, true, delayMs, this.#traced(src, dest, body));
   }
 
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
@@ -157,7 +167,7 @@ export class Network {
       else this.onClientLoss(dest, body.in_reply_to);
       return this.#tracer?.lost(id, 'loss');
     }
-    const isHanded = (this.#addresses.get(dest)?.hand ?? null) !== null;
+    const isHanded = this.channels === null && (this.#addresses.get(dest)?.hand ?? null) !== null;
     const carried = isHanded ? new Packet(src, dest, body) : lineOf(src, dest, body);
     const delayMs = this.#prng.between(0.1, 1) + this.#clientDelayMs;
     this.#carry(carried, body, !isHanded || this.#goesAsLine(), delayMs, id);
@@ -167,7 +177,7 @@ export class Network {
    * Queues a message on a link, which transmits one at a time.
    * @returns after how many milliseconds it is transmitted
    */
-  #queue({ src, dest, text }: Packet, bandwidthMb: number): number {
+  #queue({ src, dest, text }: Carried, bandwidthMb: number): number {
     const { nowMs } = this.#schedule;
     const link = `${src} ${dest}`;
     const idleMs = Math.max(nowMs, this.#idleMs.get(link) ?? 0) + text.length / (bandwidthMb * 1000);
@@ -176,7 +186,7 @@ export class Network {
   }
 
   #goesAsLine(): boolean {
-    if (this.#onlyLines || this.#untilLine === 0) {
+    if (this.#onlyLines || this.channels !== null || this.#untilLine === 0) {
       this.#untilLine = HANDED_PER_LINE;
       return true;
     }
@@ -184,7 +194,14 @@ export class Network {
     return false;
   }
 
-  #carry(carried: Carried, body: Body, asLine: boolean, delayMs: number, id: number): void {
+  #carry(
+    carried: Carried,
+    body: Body,
+    asLine: boolean,
+    delayMs: number,
+    id: number,
+    channels: Channels | null = null,
+  ): void {
     // Encoded at the time of sending, like any line.
     const line = asLine ? carried.text : null;
     const { src, dest } = carried;
@@ -193,7 +210,7 @@ export class Network {
     this.#transits += 1;
     const number = this.#transits;
     this.onTransit?.({ number, src, dest, body, sentMs, dueMs: sentMs + delayMs });
-    this.#schedule.after(delayMs, () => {
+    const arrive = () => {
       const isDropped = this.dropped.has(number);
       if (isDropped) this.onLossOrDelay(src, dest, String(body.type));
       const isCut = isDropped || this.links.isCut(src, dest);
@@ -215,7 +232,12 @@ export class Network {
       if (this.#handed % HANDED_PER_CHECK === 0) packet.checkUnchanged();
       if (address.hand === null) address.deliver(packet.text);
       else address.hand(packet);
-    });
+    };
+    const lose = () => {
+      this.dropped.add(number);
+      arrive();
+    };
+    this.#schedule.after(delayMs, channels?.send(src, dest, { arrive, lose }) ?? arrive);
   }
 
   #traced(src: string, dest: string, body: Body): number {

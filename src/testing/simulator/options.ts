@@ -2,6 +2,7 @@ import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
 import { Prng } from '../../util/prng.ts';
 import { UsageError } from '../../util/usage.ts';
+import { type Assumptions, findBrokenAssumption } from '../faults/assumptions.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
   drawInjections,
@@ -71,7 +72,7 @@ export type SimulationOptions = {
 };
 
 /** The module of `--protocol`, with its workload and its default number of nodes. */
-export type SimulatedProtocol = {
+export type SimulatedProtocol = Assumptions & {
   readonly file: string;
   readonly workload: Workload | null;
   readonly nodes: number;
@@ -254,14 +255,17 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
 /** A run of a user's protocol has each of these faults with a chance of a half, in one of its strengths. */
 const PROTOCOL_FAULTS = [
   ['kill@0.5', 'kill@2'],
+  ['kill:sender@0.5', 'kill:sender@2'],
   ['partition@0.3', 'partition@1'],
   ['pause@0.3'],
   ['loss:0.05', 'loss:0.2'],
   ['duplicate:0.1', 'duplicate:0.5'],
   ['late:0.02'],
+  ['reorder:0.1', 'reorder:0.3'],
+  ['clock-skew:20@1', 'clock-skew:500@1'],
 ];
 
-/** The options that a seed draws for a user's protocol. */
+/** The options that a seed draws for a user's protocol. Its faults keep to the protocol's assumptions. */
 export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): SimulationOptions {
   const drawn = drawOptions(seed, protocol.workload ?? 'echo');
   const prng = new Prng(seed ^ 0xfa17);
@@ -273,10 +277,11 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
     opsPerSecond: prng.pick([10, 20, 40]),
     concurrency: prng.pick([3, 6]),
     valueBytes: 0,
-    // No client repeats one of the protocol's own requests, so a crash must not undo the step that has taken it.
-    syncMs: protocol.workload === null ? 0 : drawn.syncMs,
+    mode: 'lww',
     journalBytes: 0,
-    nemesis: readNemesis(faults.join() || 'none'),
+    nemesis: readNemesis(faults.join() || 'none').filter(
+      (one) => findBrokenAssumption(protocol, one) === null,
+    ),
   };
 }
 

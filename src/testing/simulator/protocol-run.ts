@@ -1,27 +1,40 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
+import { withoutConsole } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
 import { encode } from '../../protocol/codec.ts';
 import type { TraceSink } from '../../trace/format.ts';
-import { PropertyMonitor } from '../scenario/property-monitor.ts';
-import { workloadOf } from '../scenario/protocol.ts';
-import { replyProblem } from '../workloads/replies.ts';
+import { Channels } from '../faults/assumptions.ts';
+import { livenessHorizon, workloadOf } from '../scenario/protocol.ts';
+import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
+import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { createServices } from '../workloads/services.ts';
 import type { Verdict } from '../workloads/workload.ts';
-import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
+import type { EndedCall } from './clients.ts';
+import { DeterminismChecker } from './determinism.ts';
 import type { SimulatedHost } from './host.ts';
 import type { Body } from './network.ts';
-import type { SimulationOptions } from './options.ts';
+import { CALM, type SimulationOptions, simulatedNodes } from './options.ts';
+import { PropertyMonitor, withFailure } from './property-monitor.ts';
 import { type Phase, RunFailure, SimulatedRun, until } from './run.ts';
 
 /** The time without faults and requests before the final reads, as in Maelstrom. */
 const SETTLE_MS = 10_000;
-/** How long nodes get for their final reads, and for an `eventually` property. */
+/** How long nodes get for their final reads, and for the first success of each kind of operation. */
 const RECOVERY_MS = 30_000;
+/** Enough for a request to reach a node that has just restarted, and for a node to read what has arrived. */
+const ARRIVAL_MS = 100;
+/** After a run that has passed, so many steps of each node are repeated. */
+const REPEATED_STEPS = 200;
 
 /** A run of a user's protocol. Its workload's checker and its own properties judge it. */
 export class ProtocolRun extends SimulatedRun<object> {
   readonly #monitor: PropertyMonitor;
+  readonly #determinism: DeterminismChecker;
+  readonly #channels: Channels;
+  readonly #crashPrng = this.prng.fork();
+  /** The nodes that have not answered the workload's setup since they started. */
+  readonly #awaitedSetups = new Set<string>();
 
   constructor(
     protocol: ProtocolDefinition,
@@ -29,70 +42,148 @@ export class ProtocolRun extends SimulatedRun<object> {
     observe: (line: string) => void = () => {},
     records: TraceSink | null = null,
   ) {
-    const monitor = new PropertyMonitor(protocol);
+    const monitor = new PropertyMonitor(protocol, simulatedNodes(options));
+    const workload = workloadOf(protocol);
     const host: ProtocolHost = {
       isStrict: true,
       isVirtual: true,
+      reached: monitor.reached,
       drawSeed: () => this.prng.seed(),
-      onStep(id, cause, _step, actor) {
-        monitor.observe(id, cause, actor);
-        if (monitor.violation !== null) throw new RunFailure(monitor.violation);
+      onStep: (...step) => {
+        this.#determinism.record(...step);
+        monitor.observe(...step);
+        this.#failOnViolation();
       },
       onError(error) {
         throw error;
       },
     };
     super(options, observe, records, {
-      workload: workloadOf(protocol),
+      workload: {
+        ...workload,
+        check: (history, context) => workload.check(monitor.excuseStopped(workload, history), context),
+      },
       createCore: (...parts) => new ProtocolReplica(protocol, host, parts),
     });
+    const { network } = this;
     this.#monitor = monitor;
+    this.#determinism = new DeterminismChecker(protocol);
+    this.#channels = new Channels(
+      protocol,
+      options.nemesis,
+      (src, dest) => network.isUp(dest) && !network.links.isCut(src, dest),
+    );
+    network.channels = this.#channels;
     for (const [name, serve] of createServices(this.prng.fork())) {
-      this.network.attach(name, (line) => {
+      network.attach(name, (line) => {
         const { src, body } = JSON.parse(line) as { src: string; body: JsonEvent };
         const reply = { ...serve(src, body), ...('msg_id' in body && { in_reply_to: body.msg_id }) };
-        this.network.sendForClient(name, src, reply as Body);
+        network.sendForService(name, src, reply as Body);
       });
     }
   }
 
   onStart(host: SimulatedHost): void {
-    const setup = this.workload.setup?.(this.cluster.names, this.options.settings);
-    if (setup !== undefined) host.deliver(encode('c-setup', host.name, { ...(setup as Body), msg_id: 0 }));
+    const { name, incarnation } = host;
+    this.onFault();
+    const request = this.workload.setup?.(this.cluster.names, this.options.settings);
+    if (request === undefined) return;
+    const client = this.clients.addressOf(`setup ${name} ${incarnation}`);
+    this.#awaitedSetups.add(name);
+    this.network.attachClient(client, (reply) => {
+      this.#checkReply(name, request.type, reply as ReplyBody);
+      if (reply.in_reply_to === 1 && reply.type !== 'error') this.#awaitedSetups.delete(name);
+    });
+    host.deliver(encode(client, name, { ...(request as Body), msg_id: 1 }));
+  }
+
+  onCrash(host: SimulatedHost): void {
+    // Otherwise the crash would lose messages that nobody sends again.
+    if (!this.#monitor.protocol.network.lossy || this.workload.script) host.finishInput();
+    this.#awaitedSetups.delete(host.name);
+    this.#channels.crash(host.name, this.#crashPrng);
+    this.#monitor.observeCrash(host.name);
+    // After the crash has been recorded.
+    this.schedule.after(0, () => this.#failOnViolation());
+  }
+
+  protected override onFault(): void {
+    this.schedule.after(0, () => this.#channels.release());
   }
 
   protected override onEnd({ call: { node, request }, reply }: EndedCall): void {
-    if (typeof reply === 'string') return;
-    const problem = replyProblem(this.workload.replies, request.type, reply, node);
+    if (typeof reply !== 'string') this.#checkReply(node, request.type, reply);
+  }
+
+  #checkReply(node: string, type: string, reply: ReplyBody): void {
+    const problem = replyProblem(this.workload.replies, type, reply, node);
     if (problem !== undefined) throw new RunFailure(`${node} ${problem}`);
   }
 
+  #failOnViolation(): void {
+    if (this.#monitor.violation !== null) throw new RunFailure(this.#monitor.violation);
+  }
+
   protected override *recover(): Phase {
-    const { schedule, workload } = this;
+    const { schedule, workload, cluster, clients, network, options } = this;
     const healedMs = schedule.nowMs;
-    yield until(healedMs + (workload.settles || workload.script ? SETTLE_MS : CLIENT_TIMEOUT_MS));
-    if (workload.script === undefined) yield* this.#makeFinalCalls();
-    yield until(schedule.nowMs + RECOVERY_MS, () => !this.#monitor.isWaiting);
+    for (const host of cluster.hosts) host.clockOffsetMs = 0;
+    // A fault lasts until the last message that it has delayed arrives.
+    const calmMs = Math.max(healedMs, ...cluster.names.map((name) => network.arrivedMs(name))) + ARRIVAL_MS;
+    yield until(calmMs);
+    const hadFaults = cluster.faults.bands.length > 0;
+    for (const waitMs of this.#monitor.watchGoals(hadFaults, livenessHorizon))
+      yield until(schedule.nowMs + waitMs);
+    this.#failOnViolation();
+    const converges = Boolean(workload.settles || workload.nodesMustAgree);
+    yield until(healedMs + clients.timeoutMs);
+    if (converges || workload.script) yield until(calmMs + SETTLE_MS);
+    if (this.#awaitedSetups.size > 0 && !options.nemesis.some(({ fault }) => fault === 'client-loss'))
+      throw new RunFailure(`${[...this.#awaitedSetups].join(', ')} did not answer topology with topology_ok`);
+    if (workload.script === undefined) yield* this.#makeFinalCalls(converges);
     this.recoveryMs = schedule.nowMs - healedMs;
   }
 
   /** As in Maelstrom, some nodes may refuse all requests, unless the workload compares their final reads. */
-  *#makeFinalCalls(): Phase {
-    const { names } = this.cluster;
+  *#makeFinalCalls(mustAllServe: boolean): Phase {
+    const names = this.cluster.names.filter((name) => !this.#monitor.down.has(name));
     const waiting = new Set(names);
     for (const name of names) {
       this.clients.finish(name, () => waiting.delete(name));
       yield until(this.schedule.nowMs + RECOVERY_MS, () => !waiting.has(name));
     }
-    if (waiting.size === 0 || (waiting.size < names.length && !this.workload.settles)) return;
+    if (waiting.size === 0 || (waiting.size < names.length && !mustAllServe)) return;
     throw new RunFailure(
       `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
     );
   }
 
-  protected override amend(verdict: Verdict): Verdict {
+  protected override amend(ofWorkload: Verdict): Verdict {
+    const verdict = this.#monitor.judge(ofWorkload, this.options.nemesis);
     // A run that has ended early has its failure already.
-    return this.recoveryMs === null ? verdict : this.#monitor.judge(verdict, true);
+    if (this.recoveryMs === null || verdict.valid === false) return verdict;
+    const successes = successesIn(this.workload, this.clients.recorder.events);
+    const text = describeNoSuccess(successes);
+    const amended = { ...verdict, details: { ...verdict.details, successes } };
+    if (text === null) return amended;
+    const failure = withoutConsole(() => this.#retryWithoutFaults(successes));
+    if (failure !== null) return withFailure(amended, 'no-success', `${failure}, even without faults`);
+    return { ...amended, headlines: [...verdict.headlines, { kind: 'fair', mark: 'NOT EXERCISED', text }] };
+  }
+
+  /** A short run with many faults may lack a success although the chart is correct. A long, calm one may not. */
+  #retryWithoutFaults(before: Successes): string | null {
+    const seconds = RECOVERY_MS / 1000;
+    const options = { ...this.options, ...CALM, seconds, timedFaults: [], moves: [], crashAt: null };
+    const run = new ProtocolRun(this.#monitor.protocol, options);
+    const describe = () =>
+      describeNoSuccess(mergeSuccesses(before, successesIn(run.workload, run.clients.recorder.events)));
+    while (!run.isOver && describe() !== null) run.advance(run.schedule.nowMs + 500);
+    return describe();
+  }
+
+  protected override findRootCause(failure: string | null): string | null {
+    return this.#determinism.check(failure === null ? REPEATED_STEPS : undefined) ?? failure;
   }
 
   protected override stats() {

@@ -12,9 +12,9 @@ export function describeOptions(options: SimulationOptions): string {
   const { seed, workload, mode, nodes, seconds, opsPerSecond, concurrency, keys, nemesis } = options;
   const clients = counted(concurrency, 'client') + (hasKeys(options) ? ` on ${counted(keys, 'key')}` : '');
   const name =
-    workload === 'lww-kv'
-      ? `${workload} in mode ${mode}`
-      : (options.actors ?? options.protocol?.file ?? workload);
+    options.actors ??
+    options.protocol?.file ??
+    (workload === 'lww-kv' ? `${workload} in mode ${mode}` : workload);
   const load = isScripted(options) ? 'its own requests' : `${clients}, ${formatNumber(opsPerSecond)} ops/s`;
   return `seed ${seed}: ${name}, ${counted(nodes, 'node')}, ${load}, ${formatNumber(seconds)} virtual seconds, faults ${formatNemesis(nemesis)}`;
 }
@@ -81,11 +81,11 @@ export type Wanted = {
 };
 
 /** The lines about a finished run. After a failure, `linesAboutFailure` must follow them. */
-export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
+export function linesAbout(run: RunResult, wanted: Wanted, note?: string): readonly string[] {
   const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
-    return [JSON.stringify({ valid: failure === null, failure, ...about })];
+    return [JSON.stringify({ valid: failure === null, failure, note, ...about })];
   }
   if (failure === null) {
     const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
@@ -100,7 +100,8 @@ export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
     ...(wanted.tail ? run.traceTail() : []),
     ...(wanted.result ? [] : [describeOptions(options)]),
     describeResult(run),
-    ...anomalies.map(({ text }) => text),
+    ...anomalies.map(({ text }) => text).filter((text) => text !== failure),
+    ...(note === undefined ? [] : [note]),
   ];
 }
 

@@ -9,10 +9,12 @@ import { formatSeconds, shortened } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
+import { hasCrashes } from '../faults/grammar.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
+import { clientTimeoutMs } from '../workloads/maelstrom.ts';
 import type { Figure, Verdict, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
@@ -114,7 +116,9 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       nodes: this.cluster.names,
       keys: options.keys,
       valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
-      backsOff: options.protocol !== undefined,
+      maelstrom: options.protocol && {
+        timeoutMs: clientTimeoutMs(this.workload, (minDelayMs + maxDelayMs) / 2, hasCrashes(options.nemesis)),
+      },
       onEnd: (ended) => this.onEnd(ended),
     });
     this.#moveRunner = new MoveRunner(this, options.seconds * 1000);
@@ -180,6 +184,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   protected amend(verdict: Verdict): Verdict {
     return verdict;
   }
+  /** Returns the failure to report, which may be one that makes the given verdict meaningless. */
+  protected findRootCause(failure: string | null): string | null {
+    return failure;
+  }
   protected onFault(): void {}
   /** Called when an operation has ended. */
   protected onEnd(_ended: EndedCall): void {}
@@ -215,7 +223,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const verdict = this.amend(checked);
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
-    const failure = failed ?? (broken === undefined ? null : headlineText(broken));
+    const failure = this.findRootCause(failed ?? (broken === undefined ? null : headlineText(broken)));
     this.#tracer?.verdict(
       failure === null ? 'ok' : 'illegal',
       failure ?? 'every property held',

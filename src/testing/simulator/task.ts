@@ -1,15 +1,18 @@
 import { hasLog } from '../../../machines/operations.ts';
+import { withoutConsole } from '../../host/virtual-globals.ts';
 import { stepWithStockXState } from '../../runtime/step.ts';
 import type { TraceSink } from '../../trace/format.ts';
+import { counted } from '../../util/format.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
+import type { Successes } from '../workloads/maelstrom.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
 import { HandlerRun } from './leaderless-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
-import type { SimulatedRun } from './run.ts';
+import type { RunResult, SimulatedRun } from './run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
 export type Task = {
@@ -25,8 +28,11 @@ export type Outcome = {
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
   readonly reached: readonly string[];
-  /** With `--actors`: the states and the `sometimes` properties that the run has not reached. */
+  /** With `--actors` and `--protocol`: the states and the `sometimes` properties that the run has not reached. */
   readonly unseen?: readonly string[] | undefined;
+  /** These two are only for `--protocol`. */
+  readonly assumptions?: string | undefined;
+  readonly successes?: Successes | undefined;
   readonly traceHash: string;
   readonly virtualSeconds: number;
   /** Acknowledged writes of lww-kv, and how many of them were lost. */
@@ -85,15 +91,40 @@ export function runTask(
   return {
     outcome: {
       failure,
-      lines: [...lines, ...linesAbout(result, wanted)],
+      lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],
+      assumptions: verdict.details.assumptions as Outcome['assumptions'],
+      successes: verdict.details.successes as Outcome['successes'],
       traceHash,
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
     },
     source: () => ({ ...sourceOf(result), messageLog }),
   };
+}
+
+/** Any change to a run can hide a rare bug, so `blameDuplicates` tries further seeds, up to these limits. */
+const CONTROL = { runs: 20, events: 200_000 };
+
+/** Returns a note if a user's protocol has failed with duplicates, and passes with only the run's other faults. */
+function blameDuplicates({ options, failure, stats }: RunResult): string | undefined {
+  if (options.protocol === undefined || failure === null || stats.duplicated === 0) return undefined;
+  const isKept = ({ fault }: { readonly fault: string }) => fault !== 'duplicate';
+  const { nemesis, timedFaults } = options;
+  const faults = {
+    nemesis: nemesis.filter(isKept),
+    ...(timedFaults && { timedFaults: timedFaults.filter(isKept) }),
+  };
+  let runs = 0;
+  for (let events = 0; runs < CONTROL.runs && events < CONTROL.events; runs += 1) {
+    const control = withoutConsole(() =>
+      createRun({ ...options, ...faults, seed: options.seed + runs }).run(),
+    );
+    if (control.failure !== null) return undefined;
+    events += control.stats.events;
+  }
+  return `The failure probably needs a duplicate: ${counted(runs, 'run')} with only the other faults passed. Maelstrom's network makes no duplicates; to assume that, write network: { duplicating: false }.`;
 }
 
 /** A sink that puts the messages of a trace into a log, and passes all records on. */

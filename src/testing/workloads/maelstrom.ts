@@ -1,6 +1,7 @@
 import { isDefinite } from '../../../machines/operations.ts';
 import { formatNumber } from '../../util/format.ts';
-import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
+import { inWords } from '../../util/usage.ts';
+import { type CheckResult, type HistoryEvent, isServed, type Json } from '../histories/index.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,
@@ -11,11 +12,48 @@ import type {
   Outcome,
   Reply,
   Verdict,
+  Workload,
 } from './workload.ts';
 import { draw, type Mix, VALIDITY } from './workload.ts';
 
 /** What Maelstrom's workloads have in common, apart from the key-value stores. */
 export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
+
+/**
+ * How long a client waits for a reply: Maelstrom's limit, which grows with the latency of the network. If nodes crash,
+ * a workload's longer limit would leave restarted nodes without requests.
+ */
+export function clientTimeoutMs(
+  { timeoutMs }: Pick<Workload, 'timeoutMs'>,
+  meanLatencyMs: number,
+  hasCrashes: boolean,
+): number {
+  return (hasCrashes ? undefined : timeoutMs) ?? Math.max(1000, 10 * meanLatencyMs);
+}
+
+/** For each kind of operation that clients have tried, whether one has succeeded. */
+export type Successes = { readonly [kind: string]: boolean };
+
+/** A protocol's own requests need no reply, and a store may refuse every `cas` with a definite error. */
+export function successesIn({ script }: Workload, history: readonly HistoryEvent[]): Successes {
+  const successes: { [kind: string]: boolean } = {};
+  for (const event of history) {
+    if (script !== undefined || event.process === 'nemesis') continue;
+    const kind = event.f.replace(/^final_/, '');
+    successes[kind] ||= isServed(event) || (kind === 'cas' && event.type === 'fail');
+  }
+  return successes;
+}
+
+export function mergeSuccesses(a: Successes, b: Successes = {}): Successes {
+  return Object.fromEntries(Object.keys({ ...a, ...b }).map((kind) => [kind, Boolean(a[kind] || b[kind])]));
+}
+
+/** `no "write" or "cas" succeeded`; null if each kind did. */
+export function describeNoSuccess(successes: Successes): string | null {
+  const kinds = Object.keys(successes).filter((kind) => !successes[kind]);
+  return kinds.length === 0 ? null : `no ${inWords(kinds.map((kind) => `"${kind}"`))} succeeded`;
+}
 
 /** As in Maelstrom, a client always uses the same node, unless the members change. */
 export function nodeOf(client: number, { nodes }: ClientsOptions): string {

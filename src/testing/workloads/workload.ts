@@ -28,7 +28,7 @@ export type Workload = {
   readonly nodesMustAgree?: boolean;
   /** The nodes are eventually consistent: they get time without faults and requests before the final calls. */
   readonly settles?: boolean;
-  /** How long a client of real processes waits for a reply (default: 1 s, or ten times the latency). */
+  /** How long a client of real processes or of a user's protocol waits for a reply (default: 1 s, or ten times the latency). */
   readonly timeoutMs?: number;
   /** Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. */
   readonly eachKindMustSucceed?: boolean;

@@ -48,7 +48,7 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const last = notes.findLast(({ node }) => node !== undefined && nodes.includes(node));
   const transitions = [
     ...notes.filter((note) => note === last || elections.includes(note) || votes.includes(note)),
-    ...(isFromHistory ? [] : chartNotes.slice(-MOST.steps)),
+    ...chartNotes.filter(({ atMs }) => atMs <= t).slice(-MOST.steps),
   ];
   const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
   const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;
@@ -92,7 +92,8 @@ function selectFaults(
   const faults = notes.flatMap((note) => {
     const band = note.band === undefined ? undefined : bands[note.band];
     if (band === undefined) return [];
-    if (band.toMs === null) return [note];
+    // A crash without a duration is one for good.
+    if (band.toMs === null || (band.fault === 'kill' && band.toMs === band.fromMs)) return [note];
     if (band.toMs < sinceMs || band.toMs === band.fromMs) return [];
     return [{ ...note, text: note.text.replace(/\.$/, `, until ${timeText(band.toMs)}.`) }];
   });
@@ -136,15 +137,24 @@ function followUserChart({ run }: Session): Note[] {
   const notes: Note[] = [];
   // The session would read the messages as Raft's.
   run.network.onTransit = null;
-  run.onWatch = ({ name }, { machine, event, before, snapshot, effects }) => {
+  run.onWatch = ({ name }, { actor, machine, event, before, snapshot, effects }) => {
     if (machine === undefined || before === null || (before === snapshot && effects.length === 0)) return;
-    const { type, src } = event as AnyEventObject;
     const [from, to] = [before, snapshot].map((one) => stateText((one as AnyMachineSnapshot).value));
-    const cause = src === undefined ? 'times out' : `gets "${type}" from ${src}`;
-    const text = `${name} ${cause}${from === to ? '' : `, and enters ${to}`}.`;
+    // The path of a child starts with that of the root.
+    const subject = actor.replace(/^[^/]+/, name);
+    const text = `${subject} ${describeCause(event)}${from === to ? '' : `, and enters ${to}`}.`;
     notes.push({ atMs: run.schedule.nowMs, kind: 'step', text });
   };
   return notes;
+}
+
+function describeCause({ type, src, actorId, output, error }: AnyEventObject): string {
+  if (type.startsWith('xstate.after.')) return 'times out';
+  if (!/^xstate\.(done|error)\.actor\./.test(type)) return `gets "${type}"${src ? ` from ${src}` : ''}`;
+  const reply = output ?? error;
+  return reply?.in_reply_to === undefined
+    ? `sees its child ${actorId} end`
+    : `gets the reply "${reply.type}"`;
 }
 
 /** The outcomes of the operations that contradict each other, oldest first. */

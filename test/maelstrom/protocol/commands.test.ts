@@ -160,7 +160,7 @@ describe('a small chart', () => {
     const file = saveChart('vacuous', '', "properties: [eventually('all agree', () => true)]");
     expect(await check(file)).toMatchObject(ending(0, 'not exercised  all agree'));
     expect(await sim(`${file} --seed 1`)).toMatchObject(
-      ending(0, 'not exercised: a start at which "all agree"'),
+      ending(0, 'not exercised: a state in which "all agree"'),
     );
   });
 });

@@ -199,7 +199,12 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   ...[
     { dependencyTypes: ['core' as const] },
-    { path: ['^src/(host|transport)/', ...NODE_ONLY], dependencyTypesNot: ['type-only' as const] },
+    {
+      path: ['^src/(host|transport)/', ...NODE_ONLY],
+      // It uses only globals that browsers have, too.
+      pathNot: '^src/host/virtual-globals\\.ts$',
+      dependencyTypesNot: ['type-only' as const],
+    },
   ].map((to) => ({
     name: 'portable',
     comment: 'this code runs in browsers or in the simulator: reach Node through a port',

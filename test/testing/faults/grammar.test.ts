@@ -18,7 +18,7 @@ describe('--nemesis', () => {
     ['kil', '--nemesis contains "kil"', 'kill'],
     ['', '--nemesis contains ""', 'none'],
     ['kill,', '--nemesis contains ""', 'none'],
-    ['kill:leeder', '--nemesis contains "kill:leeder"', 'kill takes leader or torn'],
+    ['kill:leeder', '--nemesis contains "kill:leeder"', 'kill takes leader, sender or torn'],
     ['transfer:n1', '--nemesis contains "transfer:n1"', 'write transfer alone'],
     ['loss:2', '--nemesis loss: is "2"', 'from 0 to 1'],
     ['kill@0', '--nemesis kill@ is "0"', 'from 0.000001 to 100'],

@@ -1,0 +1,94 @@
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { Injection } from './grammar.ts';
+
+/** Keeps the faults of `sim` and `test` within what a user's protocol assumes. */
+
+export type Assumptions = Pick<ProtocolDefinition, 'network' | 'failures'>;
+
+/** These restart a node, and lose the messages whose effects were not on its disk yet. */
+const DISK_FAILURES = ['io-error', 'disk-full', 'stuck-disk'];
+
+/** The assumption that a fault breaks, as the protocol states it; null if it breaks none. */
+export function findBrokenAssumption(
+  { network, failures }: Assumptions,
+  { fault, parameter }: Injection,
+): string | null {
+  const isDiskFailure = DISK_FAILURES.includes(fault);
+  const losesMessages = fault === 'loss' || (fault === 'bad-link' && parameter !== 'slow') || isDiskFailure;
+  if (failures === 'crash-stop' && (fault === 'kill-all' || isDiskFailure)) return "failures: 'crash-stop'";
+  if (!network.lossy && losesMessages) return 'lossy: false';
+  if (network.ordered && (fault === 'reorder' || fault === 'duplicate')) return 'ordered: true';
+  return !network.duplicating && fault === 'duplicate' ? 'duplicating: false' : null;
+}
+
+/** A message in flight. Exactly one of its functions is called, unless it waits for ever. */
+type Delivery = { arrive(): void; lose(): void };
+
+type Channel = {
+  readonly src: string;
+  readonly dest: string;
+  /** In the order of sending, each with whether its delay has passed. */
+  readonly messages: Map<Delivery, boolean>;
+};
+
+/**
+ * The messages in flight between the nodes of a protocol. On an ordered link, a message waits for the earlier ones. On a
+ * link that is not lossy, it waits for the end of a partition, and for the restart of its receiver. These are the FIFO
+ * and perfect links of Cachin, Guerraoui and Rodrigues, "Reliable and Secure Distributed Programming", section 2.4.
+ */
+export class Channels {
+  readonly #channels = new Map<string, Channel>();
+  readonly #isLossy: boolean;
+  readonly #isOrdered: boolean;
+  readonly #isReachable: (src: string, dest: string) => boolean;
+
+  constructor(
+    { network }: Assumptions,
+    nemesis: readonly Injection[],
+    isReachable: (src: string, dest: string) => boolean,
+  ) {
+    this.#isLossy = network.lossy;
+    this.#isOrdered = network.ordered && !nemesis.some(({ fault }) => fault === 'reorder');
+    this.#isReachable = isReachable;
+  }
+
+  /** Adds a message. @returns the function to call when its delay has passed */
+  send(src: string, dest: string, message: Delivery): () => void {
+    const channel = this.#channels.get(`${src} ${dest}`) ?? { src, dest, messages: new Map() };
+    this.#channels.set(`${src} ${dest}`, channel);
+    channel.messages.set(message, false);
+    return () => {
+      if (!channel.messages.has(message)) return;
+      channel.messages.set(message, true);
+      this.#deliver(channel);
+    };
+  }
+
+  /** Delivers the messages that need not wait any longer. Call it when a fault has ended, or a node has started. */
+  release(): void {
+    for (const channel of this.#channels.values()) this.#deliver(channel);
+  }
+
+  /** Loses some messages of a node that has crashed. An ordered link loses only its last ones. */
+  crash(node: string, prng: Prng): void {
+    for (const { src, messages } of this.#channels.values()) {
+      if (src !== node) continue;
+      const all = this.#isOrdered ? [...messages.keys()] : prng.shuffled([...messages.keys()]);
+      for (const message of all.slice(prng.below(all.length + 1))) {
+        messages.delete(message);
+        message.lose();
+      }
+    }
+  }
+
+  #deliver({ src, dest, messages }: Channel): void {
+    if (!this.#isLossy && !this.#isReachable(src, dest)) return;
+    for (const [message, isDue] of messages) {
+      if (isDue) {
+        messages.delete(message);
+        message.arrive();
+      } else if (this.#isOrdered) return;
+    }
+  }
+}

@@ -1,0 +1,80 @@
+import type { AnyMachineSnapshot } from 'xstate';
+import { withoutConsole } from '../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { type Cause, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
+import { isActorRef } from '../../maelstrom/protocol/values.ts';
+import { stateText } from '../../runtime/plain-data.ts';
+
+type Recorded = { readonly cause: Cause; readonly step: Step };
+
+/** Limits the memory of a long run, because a step keeps its snapshots. */
+const MAX_RECORDED_STEPS = 5000;
+
+/** Finds a chart that depends on state outside its node: a new actor must repeat the node's steps exactly. */
+export class DeterminismChecker {
+  readonly #protocol: ProtocolDefinition;
+  /** The steps that followed each start of a node. */
+  readonly #incarnations = new Map<NodeActor, { readonly id: string; readonly steps: Recorded[] }>();
+  #recorded = 0;
+
+  constructor(protocol: ProtocolDefinition) {
+    this.#protocol = protocol;
+  }
+
+  record(id: string, cause: Cause, step: Step, actor: NodeActor): void {
+    if (++this.#recorded > MAX_RECORDED_STEPS) return;
+    if (cause.type === 'start') this.#incarnations.set(actor, { id, steps: [] });
+    this.#incarnations.get(actor)?.steps.push({ cause, step });
+  }
+
+  /**
+   * @param maxSteps how many steps are repeated after each start
+   * @returns a description of the first step that has another result; null if there is none
+   */
+  check(maxSteps = MAX_RECORDED_STEPS): string | null {
+    for (const { id, steps } of this.#incarnations.values()) {
+      const actor = new NodeActor(this.#protocol, { isStrict: true });
+      const matched = new WeakMap<object, object>();
+      const differing = withoutConsole(() =>
+        steps.slice(0, maxSteps).find((one) => !repeats(actor, one, matched)),
+      );
+      if (differing === undefined) continue;
+      const { before, snapshot, event } = differing.step.transitions[0] ?? {};
+      const state = stateText(Object(before ?? snapshot).value ?? {}) || this.#protocol.node.id;
+      return `${id}, in state "${state}" on event "${event?.type}": the chart is not deterministic. The same events led to another result; move variables that change into the context`;
+    }
+    return null;
+  }
+}
+
+function repeats(actor: NodeActor, { cause, step }: Recorded, matched: WeakMap<object, object>): boolean {
+  const readings = step.readings.values();
+  try {
+    const again = actor.step(cause, () => readings.next().value ?? 0);
+    return isEqual(resultOf(step), resultOf(again), matched);
+  } catch {
+    return false;
+  }
+}
+
+function resultOf({ sent, timers, transitions }: Step): unknown {
+  const snapshots = transitions.map(({ snapshot }) => snapshot as AnyMachineSnapshot | null);
+  return [sent, timers, snapshots.map((snapshot) => [snapshot?.value, snapshot?.context])];
+}
+
+/** @param matched the pairs that were compared before. Contexts are frozen, and share their unchanged parts */
+function isEqual(a: unknown, b: unknown, matched: WeakMap<object, object>): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null)
+    return typeof a === 'symbol' ? String(a) === String(b) : Object.is(a, b);
+  if (a === b || matched.get(a) === b) return true;
+  matched.set(a, b);
+  const [ours, theirs] = [partsOf(a), partsOf(b)];
+  return ours.length === theirs.length && ours.every((part, index) => isEqual(part, theirs[index], matched));
+}
+
+function partsOf(value: object): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  if (isActorRef(value)) return [value.id];
+  if (value instanceof Map || value instanceof Set) return [...value.keys(), ...value.values()];
+  return [...Object.keys(value), ...Object.values(value)];
+}

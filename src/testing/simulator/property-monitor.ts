@@ -1,0 +1,238 @@
+import type { AnyStateNode } from 'xstate';
+import { withoutConsole } from '../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
+import { stateText } from '../../runtime/plain-data.ts';
+import { counted, formatSeconds, messageOf } from '../../util/format.ts';
+import { findBrokenAssumption } from '../faults/assumptions.ts';
+import type { Injection } from '../faults/grammar.ts';
+import type { HistoryEvent } from '../histories/history.ts';
+import { findTransientGoals } from '../model-check/protocol/calm-run.ts';
+import {
+  describeAssumptions,
+  evaluate,
+  isLiveness,
+  listUnreached,
+  type livenessHorizon,
+  type ProtocolProperty,
+} from '../scenario/protocol.ts';
+import type { Verdict, Workload } from '../workloads/workload.ts';
+
+/** The shortest time between two looks at the goals. They are evaluated after every step. */
+const POLL_MS = 100;
+/** A long timer extends the horizon only for so many steps, because a fast heartbeat may run beside it. */
+const MAX_STEPS = { deadlineMs: 500_000, stableMs: 20_000 };
+const FIRST_UNUSED_PROCESS = 1_000_000;
+
+/** Checks the properties of a protocol after every step of one run. A node that is down keeps its last snapshot. */
+export class PropertyMonitor {
+  readonly protocol: ProtocolDefinition;
+  /** The first violation of a property. */
+  violation: string | null = null;
+  /** For the option of `NodeActor`. */
+  readonly reached = new Set<AnyStateNode | string>();
+  readonly down = new Set<string>();
+  readonly #names: readonly string[];
+  readonly #nodes = new Map<string, NodeActor>();
+  /** The receivers of the protocol's own requests that have not arrived yet. */
+  readonly #awaited: string[];
+  /** When each property was last true, and last false, as a value of `#checks`. */
+  readonly #lastTrue = new Map<ProtocolProperty, number>();
+  readonly #lastFalse = new Map<ProtocolProperty, number>();
+  #checks = 0;
+  /** The first check after the last fault and the last request. */
+  #calmSince = 1;
+  #longestDelayMs = 0;
+  #transientGoals: readonly ProtocolProperty[] | undefined;
+  /** How long the goals were watched; null if they were not. */
+  #watchedMs: number | null = null;
+
+  constructor(protocol: ProtocolDefinition, names: readonly string[]) {
+    this.protocol = protocol;
+    this.#names = names;
+    this.#awaited = protocol.workload === null ? protocol.requests.map(([node]) => node) : [];
+  }
+
+  /**
+   * Repeats a step of a real process. A node reports each step before it sends the step's messages, so the snapshots
+   * always form a consistent cut (Chandy and Lamport, "Distributed Snapshots", 1985).
+   */
+  replay(node: string, cause: Cause & { readings: number[] }): void {
+    const actor =
+      cause.type === 'start'
+        ? new NodeActor(this.protocol, { isStrict: true, reached: this.reached })
+        : (this.#nodes.get(node) as NodeActor);
+    this.#attempt(() => {
+      const step = withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
+      this.observe(node, cause, step, actor);
+    });
+  }
+
+  observe(node: string, cause: Cause, { timers }: Step, actor: NodeActor): void {
+    this.#nodes.set(node, actor);
+    for (const delayMs of timers.values())
+      if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
+    if (cause.type === 'start') this.down.delete(node);
+    if (cause.type === 'message' && isClient(cause.src)) {
+      if (this.#awaited.includes(node)) this.#awaited.splice(this.#awaited.indexOf(node), 1);
+      this.#calmSince = this.#checks + 1;
+    }
+    this.#check();
+  }
+
+  observeCrash(node: string): void {
+    this.down.add(node);
+    this.#attempt(() => this.#check());
+  }
+
+  /**
+   * Decides the liveness properties. Call it when all faults have ended, and their delayed messages have arrived.
+   * @returns the times for which the caller must let the nodes run, in milliseconds
+   */
+  *watchGoals(hadFaults: boolean, horizonFor: typeof livenessHorizon): Generator<number, void> {
+    const goals = this.protocol.properties.filter(isLiveness);
+    // A fault may have lost the request that would have started the protocol.
+    if (goals.length === 0 || this.#awaited.some((node) => !this.down.has(node))) return;
+    if (hadFaults) this.#calmSince = this.#checks;
+    const mustStay = goals.some(({ kind }) => kind === 'eventuallyAlways');
+    const shortest = horizonFor(0);
+    const firstDeadlineMs = horizonFor(this.#longestDelayMs).deadlineMs;
+    const start = { ms: 0, checks: this.#checks };
+    let horizon = shortest;
+    let now = start;
+    let lastUnmet = start;
+    const hasPassed = (limit: keyof typeof horizon, since: typeof start) =>
+      now.ms - since.ms >= (now.checks - since.checks < MAX_STEPS[limit] ? horizon : shortest)[limit];
+    while (this.violation === null) {
+      const pollMs = Math.max(POLL_MS, now.ms / 100);
+      yield pollMs;
+      const unmet = goals.find((goal) => !this.#isMet(goal, now.checks));
+      now = { ms: now.ms + pollMs, checks: this.#checks };
+      this.#watchedMs = now.ms;
+      // A backoff that keeps growing would otherwise move the deadline for ever.
+      if (now.ms - pollMs <= firstDeadlineMs) horizon = horizonFor(this.#longestDelayMs);
+      if (unmet !== undefined) {
+        lastUnmet = now;
+        if (hasPassed('deadlineMs', start)) this.violation ??= this.#describeUnmet(unmet, now.ms);
+      } else if (!mustStay || hasPassed('stableMs', lastUnmet)) return;
+    }
+  }
+
+  /**
+   * In an eventually consistent store, a node that stays down takes along what only it knew. This makes the outcomes of
+   * its operations unknown.
+   */
+  excuseStopped(workload: Workload, history: readonly HistoryEvent[]): readonly HistoryEvent[] {
+    const isEventual = workload.needs === 'one' && (workload.settles || workload.nodesMustAgree);
+    if (!isEventual || this.protocol.failures !== 'crash-stop') return history;
+    // An unknown outcome ends its process, so each of these operations gets an unused number.
+    const processes = new Map<HistoryEvent['process'], number>();
+    return history.map((event) => {
+      const { ts: _, type, ...fields } = event;
+      if (!this.down.has(event.node ?? '')) return event;
+      if (type === 'invoke') processes.set(event.process, FIRST_UNUSED_PROCESS + event.index);
+      return {
+        ...fields,
+        type: type === 'ok' ? 'info' : type,
+        process: Number(processes.get(event.process)),
+      };
+    });
+  }
+
+  /** Adds the properties, the assumptions and what the run has not exercised to the verdict of the workload. */
+  judge(ofWorkload: Verdict, nemesis: readonly Injection[]): Verdict {
+    const broken = nemesis.flatMap((injection) => {
+      const assumption = findBrokenAssumption(this.protocol, injection);
+      return assumption === null ? [] : [`--nemesis ${injection.fault} breaks the assumption ${assumption}`];
+    });
+    const assumptions = [describeAssumptions(this.protocol), ...broken].join('; ');
+    const unseen = this.#listUnseen();
+    const verdict: Verdict = {
+      ...ofWorkload,
+      figures: [['assumptions', assumptions], ...ofWorkload.figures],
+      details: { ...ofWorkload.details, assumptions, unseen },
+    };
+    if (this.violation !== null) return withFailure(verdict, 'property', this.violation);
+    const parts = [];
+    if (this.protocol.properties.length > 0)
+      parts.push(`no property was violated in ${counted(this.#checks, 'step')}`);
+    if (this.#watchedMs !== null)
+      parts.push(`the goals were watched for ${formatSeconds(this.#watchedMs, 1)} without faults`);
+    if (unseen.length > 0) parts.push(`not exercised: ${unseen.join(', ')}`);
+    if (parts.length === 0) return verdict;
+    return {
+      ...verdict,
+      headlines: [{ kind: 'good', mark: 'PROPERTIES', text: parts.join('; ') }, ...verdict.headlines],
+    };
+  }
+
+  #attempt(work: () => void): void {
+    try {
+      if (this.violation === null) work();
+    } catch (error) {
+      this.violation = messageOf(error);
+    }
+  }
+
+  #check(): void {
+    if (this.#nodes.size < this.#names.length) return;
+    this.#checks += 1;
+    if (this.protocol.properties.length === 0) return;
+    const snapshots = Object.fromEntries(
+      this.#names.map((id) => [id, (this.#nodes.get(id) as NodeActor).snapshot]),
+    );
+    const down = this.#names.filter((id) => this.down.has(id));
+    for (const property of this.protocol.properties) {
+      const holds = evaluate(property, snapshots, { down });
+      (holds ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
+      if (!holds && property.kind === 'always')
+        this.violation ??= `"${property.name}" does not hold. ${this.#describeNodes()}`;
+    }
+  }
+
+  /** @param since the check from which on a goal of `eventuallyAlways` must have held */
+  #isMet(goal: ProtocolProperty, since: number): boolean {
+    const lastTrue = this.#lastTrue.get(goal);
+    if (lastTrue === undefined) return false;
+    if (goal.kind === 'eventuallyAlways') return (this.#lastFalse.get(goal) ?? 0) < since;
+    if (lastTrue >= this.#calmSince) return true;
+    this.#attempt(() => {
+      this.#transientGoals ??= withoutConsole(() => findTransientGoals(this.protocol, this.#names));
+    });
+    return this.#transientGoals?.includes(goal) ?? false;
+  }
+
+  #listUnseen(): string[] {
+    // Real nodes report their steps only if there are properties.
+    if (this.#checks === 0) return [];
+    const properties = this.protocol.properties.flatMap((one) => {
+      if (isLiveness(one) ? this.#watchedMs === null : !this.#lastTrue.has(one)) return [`"${one.name}"`];
+      return isLiveness(one) && !this.#lastFalse.has(one) ? [`a state in which "${one.name}" is false`] : [];
+    });
+    return [...properties, ...listUnreached(this.protocol.node, this.reached)];
+  }
+
+  #describeUnmet(goal: ProtocolProperty, waitedMs: number): string {
+    const hasHeld = (this.#lastTrue.get(goal) ?? 0) >= this.#calmSince;
+    const period = `in the ${formatSeconds(waitedMs, 1)} after the faults and requests had ended`;
+    return `"${goal.name}" ${hasHeld ? 'did not stay true' : 'never happened'} ${period}. ${this.#describeNodes()}`;
+  }
+
+  #describeNodes(): string {
+    const states = [...this.#nodes].map(
+      ([id, { snapshot }]) =>
+        `${id} ${stateText(snapshot.value) || 'running'}${this.down.has(id) ? ' (down)' : ''}`,
+    );
+    return `The states are: ${states.sort().join(', ')}`;
+  }
+}
+
+/** Makes a verdict invalid. @param type that of the anomaly */
+export function withFailure(verdict: Verdict, type: string, text: string): Verdict {
+  return {
+    ...verdict,
+    valid: false,
+    headlines: [...verdict.headlines, { kind: 'bad', mark: 'NOT VALID', text }],
+    anomalies: [...verdict.anomalies, { type, text }],
+  };
+}
