@@ -1,12 +1,12 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
 import { ERROR } from '../../machines/operations.ts';
-import { HttpError, unavailable } from '../actors/model/errors.ts';
 import { nameOf } from '../actors/model/record.ts';
 import type { Measurement } from '../actors/step/actor-monitor.ts';
 import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';
+import { HttpError, unavailable } from '../protocol/http-error.ts';
 import type { Notice } from '../protocol/notice.ts';
 import { backupStore } from '../stores/postgres/backup.ts';
 import { Database, DatabaseAway } from '../stores/postgres/database.ts';

@@ -1,8 +1,8 @@
 import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
-import { changesGone, unavailable } from '../actors/model/errors.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { ClusterFormat } from '../protocol/format.ts';
+import { changesGone, unavailable } from '../protocol/http-error.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { ChangeStreams } from './http/change-streams.ts';

@@ -3,8 +3,8 @@ import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { ActorTables } from './actor-tables.ts';
 import { skipRevisions } from './backup.ts';
-import { nameOfKey } from './key-registers.ts';
 import { type KeyItem, STRING_KEYS } from './keys/key-items.ts';
+import { nameOfKey } from './keys/key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */

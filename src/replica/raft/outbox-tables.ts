@@ -9,7 +9,7 @@ import type { BackupRecord } from '../../protocol/backup.ts';
 import { keyOfMessage } from '../../protocol/idempotency.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { sortable } from './key-registers.ts';
+import { sortable } from './keys/key-registers.ts';
 import { hasItem, type ItemReader, type StateItems, takeExisting, walk } from './state-items.ts';
 
 /**

@@ -30,8 +30,9 @@ import { ApplyQueue, BLOCKED } from './apply-queue.ts';
 import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
-import { Readers, type ReadRequest, Sessions } from './readers.ts';
+import { Readers, type ReadRequest } from './readers.ts';
 import { Requests, type RequestsHost } from './requests.ts';
+import { Sessions } from './sessions.ts';
 import { unlessDamaged } from './state-items.ts';
 import { ReplicatedState } from './state-machine.ts';
 

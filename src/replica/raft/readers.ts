@@ -1,5 +1,4 @@
 import type { Subject } from 'rxjs';
-import type { SnapshotFrom } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientAnswer, ClientRequest } from '../../../machines/maelstrom/events.ts';
 import {
@@ -10,109 +9,10 @@ import {
 } from '../../../machines/operations.ts';
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import { type SessionEvent, sessionMachine } from '../../../machines/session/session.machine.ts';
-import { type ActorStep, ChartActor, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
-
-const sessionStepper = createStepper(sessionMachine);
-const fresh = sessionStepper.start(undefined).snapshot;
-const tracking: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
-  value: 'tracking',
-  context: { shownIndex: 0 },
-});
-
-/**
- * The maximum length of a client name. A client with a longer name gets no session, so that each session uses a bounded
- * amount of memory.
- */
-const MAX_NAME_LENGTH = 256;
-
-/**
- * Tracks, for each client, the highest log index that this node has returned to it. The number of sessions is bounded,
- * and the least recently used session is evicted first.
- *
- * An evicted client still reads its own writes, because an unknown client is assumed to have seen the highest index of
- * any evicted session. At worst, its reads wait longer than necessary.
- */
-export class Sessions {
-  readonly actors: VirtualActors<
-    typeof sessionMachine,
-    { readonly client: string; readonly event: SessionEvent }
-  >;
-  readonly #capacity: number;
-  /** Maps each client name to the highest index returned to that client. Ordered least recently used first. */
-  readonly #shown = new Map<string, number>();
-  #latest: string | null = null;
-  #forgottenIndex = 0;
-
-  /**
-   * @param capacity the maximum number of sessions; with 0, all clients share a single index
-   * @param steps receives every statechart transition, for tracing
-   */
-  constructor(capacity: number, steps?: Subject<ActorStep>) {
-    this.#capacity = capacity;
-    this.actors = new VirtualActors(
-      sessionStepper,
-      { name: ({ client }) => `session ${client}`, load: ({ client }) => this.#load(client) },
-      steps,
-    );
-    listen(this.actors.outlet, ({ cause, effect }) => this.#shown.set(cause.client, effect.index));
-  }
-
-  /** The number of client sessions currently stored. */
-  get size(): number {
-    return this.#shown.size;
-  }
-
-  /** Reports whether this node has a session for the client. */
-  knows(client: string): boolean {
-    return this.#shown.has(client);
-  }
-
-  /** Returns the minimum log index that a read by this client must reflect. */
-  tokenOf(client: string): number {
-    return this.#shown.get(client) ?? this.#forgottenIndex;
-  }
-
-  /** Records that the client is being sent a response that reflects log index `index`. */
-  show(client: string, index: number): void {
-    if (this.#capacity === 0 || client.length > MAX_NAME_LENGTH) {
-      this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
-      return;
-    }
-    this.#touch(client);
-    const event: SessionEvent = { type: 'index.shown', index };
-    emit(this.actors.inbox, { client, event });
-    if (this.#shown.size > this.#capacity) this.#forgetOne();
-  }
-
-  /**
-   * Marks the client's session as the most recently used. A new session starts at the highest index of any evicted
-   * session, because this client may have been evicted earlier.
-   */
-  #touch(client: string): void {
-    if (client === this.#latest) return;
-    const token = this.tokenOf(client);
-    this.#latest = client;
-    this.#shown.delete(client);
-    this.#shown.set(client, token);
-  }
-
-  #load(client: string): typeof tracking {
-    const shownIndex = this.tokenOf(client);
-    return shownIndex === 0 ? fresh : sessionStepper.at(tracking, { shownIndex });
-  }
-
-  #forgetOne(): void {
-    for (const [client, index] of this.#shown) {
-      this.#shown.delete(client);
-      this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
-      return;
-    }
-  }
-}
 
 /** The applied index that a read sees while the `ReadGate` is closed. The read waits, and then goes to the leader. */
 const BELOW_EVERY_TOKEN = -1;

@@ -9,9 +9,9 @@ import {
 } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { interval, startWith, takeUntil } from 'rxjs';
-import { HttpError } from '../../actors/model/errors.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
+import { HttpError } from '../../protocol/http-error.ts';
 import { describeStall } from '../../stores/raft/health.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { createRateLimit } from '../http/access.ts';

@@ -3,10 +3,10 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
-import { HttpError, unavailable } from '../../actors/model/errors.ts';
 import { parseTime } from '../../host/certificates.ts';
 import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
 import { type ClientToken, includesRights, isToken, type Rights } from '../../host/token.ts';
+import { HttpError, unavailable } from '../../protocol/http-error.ts';
 import type { Live } from '../../util/live.ts';
 import type { NodeCredentials } from './credential-files.ts';
 

@@ -9,8 +9,8 @@ import type {
 } from 'xstate';
 import type { Repair } from '../../../machines/durable/requests.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { HttpError } from '../../actors/model/errors.ts';
 import { type Codec, describeError } from '../../actors/model/values.ts';
+import { HttpError } from '../../protocol/http-error.ts';
 import type { MachineOf, Machines } from '../../protocol/machine-types.ts';
 import { revive, richText } from '../../protocol/rich-json.ts';
 import { isFields } from '../../protocol/values.ts';

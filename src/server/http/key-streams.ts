@@ -1,6 +1,6 @@
 import { Subject, type Subscription } from 'rxjs';
 import { isSingleKey, type KeyRange, viewOf } from '../../../machines/keys/values.ts';
-import { changesGone, unavailable } from '../../actors/model/errors.ts';
+import { changesGone, unavailable } from '../../protocol/http-error.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
 import type { KeyChange } from '../../replica/raft/keys/history.ts';
 import type { Timers } from '../../runtime/ports.ts';

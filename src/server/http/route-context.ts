@@ -8,8 +8,8 @@ import type {
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorService } from '../../actors/actor-service.ts';
-import { HttpError } from '../../actors/model/errors.ts';
 import type { Rights } from '../../host/token.ts';
+import { HttpError } from '../../protocol/http-error.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import type { AuditEntry } from './audit-log.ts';
 import type { Ask, Question } from './authorization.ts';

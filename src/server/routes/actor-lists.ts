@@ -1,8 +1,8 @@
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
-import { malformed, unavailable } from '../../actors/model/errors.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import type { CountGroup } from '../../protocol/actor-lists.ts';
+import { malformed, unavailable } from '../../protocol/http-error.ts';
 import { type FieldCondition, matchesField } from '../../protocol/index-entries.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';

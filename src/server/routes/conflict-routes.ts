@@ -11,7 +11,7 @@ import {
   notSupported,
   operationFailed,
   unavailable,
-} from '../../actors/model/errors.ts';
+} from '../../protocol/http-error.ts';
 import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';

@@ -5,8 +5,8 @@ import { gunzip } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
-import { HttpError } from '../../actors/model/errors.ts';
 import { consolePageFile } from '../../host/package.ts';
+import { HttpError } from '../../protocol/http-error.ts';
 import { modelOf } from '../../runtime/introspection/model.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 

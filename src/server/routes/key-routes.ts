@@ -21,7 +21,7 @@ import {
   notSupported,
   operationFailed,
   preconditionFailed,
-} from '../../actors/model/errors.ts';
+} from '../../protocol/http-error.ts';
 import { bytesToText, textToBytes } from '../../protocol/key-bytes.ts';
 import { sizeOf } from '../../replica/raft/keys/key-items.ts';
 import type { KeyView } from '../../replica/raft/keys/key-view.ts';

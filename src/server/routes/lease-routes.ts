@@ -3,8 +3,8 @@ import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
-import { HttpError, malformed } from '../../actors/model/errors.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
+import { HttpError, malformed } from '../../protocol/http-error.ts';
 import { bytesToText } from '../../protocol/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../protocol/values.ts';
 import { limitBytes } from '../../replica/raft/keys/leases.ts';

@@ -3,7 +3,7 @@ import { listSteps, type Transaction } from '../../../machines/keys/transactions
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
-import { unavailable } from '../../actors/model/errors.ts';
+import { unavailable } from '../../protocol/http-error.ts';
 import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';

@@ -1,7 +1,7 @@
 import { catalogue } from '../../../machines/index.ts';
-import { unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, wallMs } from '../../host/clock.ts';
 import { packageVersion } from '../../host/package.ts';
+import { unavailable } from '../../protocol/http-error.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';

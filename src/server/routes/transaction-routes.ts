@@ -23,7 +23,7 @@ import {
   viewOf,
 } from '../../../machines/keys/values.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
-import { malformed } from '../../actors/model/errors.ts';
+import { malformed } from '../../protocol/http-error.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
 import { isLeaseId } from '../../protocol/key-shapes.ts';
 import { inBrief, isCount } from '../../protocol/values.ts';

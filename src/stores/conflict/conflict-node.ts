@@ -16,7 +16,7 @@ import { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replic
 import { isTombstone } from '../../replica/gossip/items.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
-import { sortable } from '../../replica/raft/key-registers.ts';
+import { sortable } from '../../replica/raft/keys/key-registers.ts';
 import { type OpenedDisk, type StoreOptions, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { Tracer } from '../../trace/tracer.ts';

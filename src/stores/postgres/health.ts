@@ -1,4 +1,4 @@
-import { HttpError } from '../../actors/model/errors.ts';
+import { HttpError } from '../../protocol/http-error.ts';
 import { counted, formatMs } from '../../util/format.ts';
 import { DatabaseFailure } from './database.ts';
 import type { OldTransactions } from './old-transactions.ts';

@@ -9,7 +9,6 @@ import {
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
-import { type HttpError, unavailable } from '../../actors/model/errors.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { OwnerHost } from '../../actors/owner/ports.ts';
 import {
@@ -23,6 +22,7 @@ import {
 import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
+import { type HttpError, unavailable } from '../../protocol/http-error.ts';
 import { timeField } from '../../protocol/stored-actors.ts';
 import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
 import {

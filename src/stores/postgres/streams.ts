@@ -1,9 +1,9 @@
 import type { ActorSummary } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
-import { changesGone, HttpError, unavailable } from '../../actors/model/errors.ts';
 import { answerText, nameOf } from '../../actors/model/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
+import { changesGone, HttpError, unavailable } from '../../protocol/http-error.ts';
 import { isSameSummary } from '../../protocol/stored-actors.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { type Database, DatabaseFailure, isDamage } from './database.ts';

@@ -7,13 +7,13 @@ import {
   ownershipMachine,
   shareOf,
 } from '../../../machines/durable/ownership.machine.ts';
-import { unavailable } from '../../actors/model/errors.ts';
 import { Owner } from '../../actors/owner/owner.ts';
 import type { OwnerHost, ProgressEvent } from '../../actors/owner/ports.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { packageVersion } from '../../host/package.ts';
+import { unavailable } from '../../protocol/http-error.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';

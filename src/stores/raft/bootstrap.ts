@@ -1,7 +1,7 @@
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
-import { unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
+import { unavailable } from '../../protocol/http-error.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import type { HealthMonitor } from './health.ts';
 

@@ -1,7 +1,7 @@
 import { ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
-import { operationFailed, unavailable } from '../../actors/model/errors.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
+import { operationFailed, unavailable } from '../../protocol/http-error.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';

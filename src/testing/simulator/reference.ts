@@ -5,7 +5,7 @@ import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/ope
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
-import { nameOfKey } from '../../replica/raft/key-registers.ts';
+import { nameOfKey } from '../../replica/raft/keys/key-registers.ts';
 import { decodeRegister, type RegisterItem } from '../../replica/register-type.ts';
 import { Digest } from './digest.ts';
 

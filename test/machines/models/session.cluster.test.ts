@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
-import { Sessions } from '../../../src/replica/raft/readers.ts';
+import { Sessions } from '../../../src/replica/raft/sessions.ts';
 import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';

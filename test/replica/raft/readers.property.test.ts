@@ -3,7 +3,8 @@ import { Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
 import type { ClientAnswer } from '../../../machines/maelstrom/events.ts';
 import type { Submission } from '../../../machines/requests/events.ts';
-import { Readers, Sessions } from '../../../src/replica/raft/readers.ts';
+import { Readers } from '../../../src/replica/raft/readers.ts';
+import { Sessions } from '../../../src/replica/raft/sessions.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 8 });

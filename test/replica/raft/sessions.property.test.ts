@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Sessions } from '../../../src/replica/raft/readers.ts';
+import { Sessions } from '../../../src/replica/raft/sessions.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 10 });

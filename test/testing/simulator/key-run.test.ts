@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { KeyRegisters } from '../../../src/replica/raft/key-registers.ts';
 import { KeyHistory } from '../../../src/replica/raft/keys/history.ts';
+import { KeyRegisters } from '../../../src/replica/raft/keys/key-registers.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../src/replica/raft/keys/lease-clock.ts';
 import { KeyWatches, type WatchSink } from '../../../src/replica/raft/keys/watches.ts';

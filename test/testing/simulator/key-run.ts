@@ -10,9 +10,9 @@ import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys
 import { type ClientOperation, isDefinite } from '../../../machines/operations.ts';
 import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
-import { HttpError } from '../../../src/actors/model/errors.ts';
 import { awaitTurn } from '../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
+import { HttpError } from '../../../src/protocol/http-error.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';

@@ -15,7 +15,6 @@ import type {
 import { bytesToText } from '../../../protocol/key-bytes.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../util/sliced.ts';
-import { KeyRegisters, nameOfKey } from '../key-registers.ts';
 import type { StateItems } from '../state-items.ts';
 import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
@@ -32,6 +31,7 @@ import {
   STRING_KEYS,
   sizeOf,
 } from './key-items.ts';
+import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { CompactedError, KeyView } from './key-view.ts';
 import { Leases, moveKey } from './leases.ts';
 import { KeySpans, SPAN_KEYS } from './spans.ts';

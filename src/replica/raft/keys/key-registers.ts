@@ -1,20 +1,20 @@
 import type { Subject } from 'rxjs';
-import { invariant } from '../../../machines/assert.ts';
-import { canonical, type Json } from '../../../machines/json.ts';
-import { ABSENT } from '../../../machines/keys/values.ts';
-import type { Operation, Outcome } from '../../../machines/operations.ts';
-import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
-import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
+import { ABSENT } from '../../../../machines/keys/values.ts';
+import type { Operation, Outcome } from '../../../../machines/operations.ts';
+import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
+import { bytesToText, isTextOfBytes, textToBytes } from '../../../protocol/key-bytes.ts';
 import {
   type ActorStep,
   emit,
   listen,
   VirtualActors,
   type VirtualEffect,
-} from '../../runtime/chart-actor.ts';
-import { createStepper } from '../../runtime/step.ts';
-import { encodeKey, type KeyItem, loadValue, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
-import type { StateItems } from './state-items.ts';
+} from '../../../runtime/chart-actor.ts';
+import { createStepper } from '../../../runtime/step.ts';
+import type { StateItems } from '../state-items.ts';
+import { encodeKey, type KeyItem, loadValue, OTHER_KEYS, STRING_KEYS } from './key-items.ts';
 
 /** Returns the name under which a client's key is stored in the replicated state. */
 export function nameOfKey(key: Json): string {
