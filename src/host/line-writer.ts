@@ -9,9 +9,9 @@ export type LineWriter = {
   readonly length: number;
   /**
    * Adds one line and its terminator. It goes out at the end of this turn, or with `flush`.
-   * @param line a text, or its bytes in pieces; or a frame, which needs no terminator
+   * @param line a text, or a frame, which needs no terminator
    */
-  write(line: string | readonly Uint8Array[] | Uint8Array): void;
+  write(line: string | Uint8Array): void;
   /** Hands over as much as the stream accepts now. Call it again when the stream emits `drain`. */
   flush(): void;
   /** Drops all that waits, and all later lines. */
@@ -23,12 +23,11 @@ export type LineWriter = {
  * takes longer than writing it.
  */
 const PIECE_LENGTH = 64 * 1024;
-const TERMINATOR = Uint8Array.of(0x0a);
 
 /** @param longestWrite a lower limit for the characters in one write */
 export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH): LineWriter {
   const pieceLength = Math.min(PIECE_LENGTH, longestWrite);
-  /** Lines without terminators, or bytes with them. */
+  /** Lines without terminators, and frames. */
   let waiting: (string | Uint8Array)[] = [];
   let length = 0;
   let turnEnd: NodeJS.Immediate | null = null;
@@ -74,9 +73,8 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
     },
     write(line) {
       if (stopped) return;
-      const added = typeof line === 'string' || line instanceof Uint8Array ? [line] : [...line, TERMINATOR];
-      for (const one of added) length += one.length;
-      waiting.push(...added);
+      length += line.length;
+      waiting.push(line);
       // An immediate runs after the callbacks of this turn's input, so all answers to it leave together.
       turnEnd ??= setImmediate(flush);
     },

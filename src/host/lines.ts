@@ -6,13 +6,12 @@ import { isUtf8 } from 'node:buffer';
  */
 
 /**
- * One line without its terminator (`\n` or `\r\n`), and its length in bytes. `strings` are long strings that were taken
- * out of its text. Between served nodes, a message in bytes has `packed`, and no text.
+ * One line without its terminator (`\n` or `\r\n`), and its length in bytes. Between served nodes, a message in
+ * bytes has `packed`, and no text.
  */
 export type Line = {
   readonly text: string;
   readonly bytes: number;
-  readonly strings?: readonly string[];
   readonly packed?: Uint8Array;
 };
 
@@ -30,12 +29,8 @@ export type LineSplitterOptions = {
   readonly limitBytes: number;
   /** Called with one sentence for each discarded line. */
   readonly warn: (text: string) => void;
-  /** Takes long strings out of a long line. Null if there are none. */
-  readonly shorten?: (line: Uint8Array) => Pick<Line, 'text' | 'strings'> | null;
 };
 
-/** From this length on, a line is long. */
-const LONG_BYTES = 16 * 1024;
 const NEWLINE = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 /**
@@ -45,7 +40,7 @@ const CARRIAGE_RETURN = 0x0d;
 const KEPT_BYTES = 2 * 1024 * 1024;
 
 /** Creates a splitter for one stream. */
-export function createLineSplitter({ limitBytes, warn, shorten }: LineSplitterOptions): LineSplitter {
+export function createLineSplitter({ limitBytes, warn }: LineSplitterOptions): LineSplitter {
   // The unfinished line: the first `heldBytes` of `held`. The buffer doubles when it is full, so that a long line in
   // many small chunks takes linear time.
   let held = Buffer.allocUnsafe(0);
@@ -90,11 +85,6 @@ export function createLineSplitter({ limitBytes, warn, shorten }: LineSplitterOp
 
   function emit(line: Buffer, lines: Line[]): void {
     const bytes = line.at(-1) === CARRIAGE_RETURN ? line.length - 1 : line.length;
-    const shortened = line.length < LONG_BYTES ? null : shorten?.(line.subarray(0, bytes));
-    if (shortened != null) {
-      lines.push({ ...shortened, bytes });
-      return;
-    }
     const text = line.toString('utf8', 0, bytes);
     // Invalid UTF-8 would be decoded as U+FFFD, which could make two different keys equal.
     if (text.includes('\ufffd') && !isUtf8(line)) warn(`ignored a line of ${bytes} bytes that is not UTF-8`);

@@ -1,5 +1,4 @@
 import type { Readable, Writable } from 'node:stream';
-import { shorten } from '../../machines/long-strings.ts';
 import { createLineWriter, type LineWriter } from './line-writer.ts';
 import { createLineSplitter, type Line } from './lines.ts';
 
@@ -54,7 +53,7 @@ export function serveStdio(options: StdioOptions): Stdio {
   const { input, output, onLines, onEnd, onWarning, signals = process } = options;
   const outputLimitBytes = options.outputLimitBytes ?? 1024 * 1024;
   const limitBytes = options.lineLimitBytes ?? 16 * 1024 * 1024;
-  const splitter = createLineSplitter({ limitBytes, warn: onWarning, shorten });
+  const splitter = createLineSplitter({ limitBytes, warn: onWarning });
   const writer = createLineWriter(output, outputLimitBytes);
 
   /** Lines of input that were not passed on yet, because too much output is unwritten. */

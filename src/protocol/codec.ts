@@ -1,5 +1,4 @@
 import type { Json } from '../../machines/json.ts';
-import { hasLong, lengthen, parseShortened, serializeInPieces } from '../../machines/long-strings.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
@@ -60,7 +59,6 @@ export type Decoded =
   /** Not a valid message. */
   | { readonly type: 'garbage'; readonly warning: string };
 
-type Message = { readonly [name: string]: Json };
 type Body = Fields & { readonly type: string };
 
 /** The messages between its nodes are also those of ryw-kv. */
@@ -73,22 +71,9 @@ const MSG_ID_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
  * @param text the line without its terminator
  * @param bytes its length on the wire
  * @param protocol selects the known requests
- * @param strings long strings that were taken out of the text
  */
-export function decode(
-  text: string,
-  bytes: number,
-  protocol: Protocol = LIN_KV,
-  strings: readonly string[] = [],
-): Decoded {
+export function decode(text: string, bytes: number, protocol: Protocol = LIN_KV): Decoded {
   if (nestsTooDeep(text)) return garbage(`nested deeper than ${MAX_LINE_LEVELS} levels`, text);
-  if (strings.length > 0) {
-    const message = parseShortened({ text, strings });
-    const decoded = message === undefined ? null : decodeMessage(message, bytes, text, protocol);
-    // A warning quotes the whole text.
-    if (decoded !== null && decoded.type !== 'garbage') return decoded;
-    return decode(lengthen({ text, strings }), bytes, protocol);
-  }
   let message: unknown;
   try {
     message = JSON.parse(text);
@@ -190,20 +175,6 @@ function decodeRequest(
  */
 export function encode(src: string, dest: string, body: { readonly [name: string]: Json }): string {
   return JSON.stringify({ src, dest, body });
-}
-
-/** The same for a node's output, where a message with long strings is bytes. */
-export function encodeForPipe(src: string, dest: string, body: Message): string | readonly Uint8Array[] {
-  const pieces = hasLongValue(body) ? serializeInPieces({ src, dest, body }) : null;
-  return pieces ?? encode(src, dest, body);
-}
-
-/** Whether a message between nodes, or the reply to a read, has a long value. */
-function hasLongValue({ entries, outcomes, items, value = null }: Message): boolean {
-  if (Array.isArray(entries)) return hasLong(entries);
-  if (Array.isArray(outcomes)) return outcomes.some(({ outcome }) => hasLong([outcome.value ?? null]));
-  if (Array.isArray(items)) return items.some((item) => Array.isArray(item) && hasLong(item));
-  return hasLong([value]);
 }
 
 /** The error for a client that sends a message whose type only nodes use. */

@@ -67,16 +67,6 @@ describe('a turn of the event loop', () => {
     expect(output.writes).toEqual(['a!\nb!\na?\nb?\n']);
   });
 
-  it('writes a line that is bytes in pieces, between others', async () => {
-    const { output, stdio } = serve();
-    stdio.write('one');
-    stdio.write([Buffer.from('t'), Buffer.from('wo')]);
-    stdio.write('three');
-    await turn();
-    await turn();
-    expect(output.writes.join('')).toBe('one\ntwo\nthree\n');
-  });
-
   it('can be flushed early, and then writes nothing twice', async () => {
     const { output, stdio } = serve();
     stdio.write('one');

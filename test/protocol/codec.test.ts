@@ -1,10 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
-import { shorten } from '../../machines/long-strings.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
-import { type Decoded, decode, encode, encodeForPipe, unknownToClients } from '../../src/protocol/codec.ts';
-import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { type Decoded, decode, encode, unknownToClients } from '../../src/protocol/codec.ts';
 import { codePoint } from '../support/code-point.ts';
 
 const read = (text: string): Decoded => decode(text, Buffer.byteLength(text));
@@ -556,43 +554,6 @@ describe('messages between nodes', () => {
     const decoded = fromClient({ type: 'campaign.request', term: 1, msg_id: 5 });
     if (decoded.type !== 'peer') throw new Error(decoded.type);
     expect(unknownToClients(decoded)).toMatchObject({ type: 'invalid.received', msgId: 5, code: 10 });
-  });
-});
-
-describe('messages with long strings', () => {
-  const value = 'Some words. '.repeat(2000);
-  const origin = { node: 'n2', incarnation: 1, floor: 1 };
-  const entry = { term: 1, op: { type: 'write', key: 1, value }, origin, number: 1, bytes: value.length };
-  const header = { term: 1, cluster: 'x' };
-  const bodies = [
-    { type: 'read_ok', value, in_reply_to: 1 },
-    { type: 'forward.request', ...header, entries: [entry], reads: [] },
-    {
-      type: 'forward.response',
-      ...header,
-      incarnation: 1,
-      outcomes: [{ number: 1, index: 1, outcome: { type: 'read_ok', value } }],
-    },
-  ];
-
-  it.each(bodies)('are written in pieces, and read back: $type', (body) => {
-    const pieces = encodeForPipe('n2', 'n1', body);
-    if (typeof pieces === 'string') throw new Error('it was written as one text');
-    const line = Buffer.concat(pieces);
-    expect(line.toString()).toBe(encode('n2', 'n1', body));
-    const { text, strings } = shorten(line) ?? {};
-    expect(strings).toEqual([value]);
-    expect(decode(text ?? '', line.length, keyValueProtocol('lin-kv'), strings)).toEqual(
-      read(line.toString()),
-    );
-  });
-
-  it('are quoted in warnings as they were', () => {
-    const text = JSON.stringify({ src: value });
-    const shortened = shorten(Buffer.from(text));
-    expect(
-      decode(shortened?.text ?? '', text.length, keyValueProtocol('lin-kv'), shortened?.strings),
-    ).toEqual(read(text));
   });
 });
 
