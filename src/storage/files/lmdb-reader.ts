@@ -12,7 +12,7 @@ const EMPTY: Tree = { root: 0, height: 0, count: 0 };
 type StoredRecord = readonly [key: Key, value: Buffer];
 
 /**
- * Searches an LMDB database in verified copies of its pages (decision 0076). LMDB's own cursors trust each page, and
+ * Searches an LMDB database in verified copies of its pages (decision 0017). LMDB's own cursors trust each page, and
  * would skip the records that a damaged one hides. Each method throws `StorageError` for a damaged page.
  */
 export class LmdbReader {
