@@ -48,14 +48,19 @@ export type DiskWrite =
 /** The id of an item and its text; null for a deleted item. */
 export type StoreChange = readonly [id: string, text: string | null];
 
-/**
- * An item of the replicated state that has changed; undefined for a removed one. `isNew` promises that the previous
- * checkpoint lacks the item, which saves the search for it. With `isText`, `value` is the JSON text of the value.
- */
-export type StateChange = readonly [key: string, value: Json | undefined, isNew?: boolean, isText?: boolean];
+/** An item of the replicated state that has changed. */
+export type StateChange = {
+  readonly name: string;
+  /** Undefined for a removed item. */
+  readonly value: Json | undefined;
+  /** The previous checkpoint lacks the item, which saves the search for it. */
+  readonly isNew?: boolean;
+  /** `value` is the JSON text of the value. */
+  readonly isText?: boolean;
+};
 
 /** The new value of a changed item; undefined for a removed one. */
-export function readChangedValue([, value, , isText]: StateChange): Json | undefined {
+export function readChangedValue({ value, isText }: StateChange): Json | undefined {
   return isText ? (JSON.parse(value as string) as Json) : value;
 }
 

@@ -213,7 +213,7 @@ export class Contents<V> {
 
   #keep(draft: Draft<V>, { changes, counters }: Write<'store'>): void {
     for (const [id, text] of changes) {
-      draft.change(this.#store.change([id, text ?? undefined], draft.batch), text === null);
+      draft.change(this.#store.change({ name: id, value: text ?? undefined }, draft.batch), text === null);
     }
     this.#head = {
       ...this.#head,

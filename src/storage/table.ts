@@ -292,7 +292,7 @@ export class Table<V> {
    * Changes or removes an item.
    * @throws StorageError when the replaced version is damaged
    */
-  change([name, value, isNew, isText]: StateChange, batch: number): Change<V> {
+  change({ name, value, isNew, isText }: StateChange, batch: number): Change<V> {
     const versions = versionsOf(this.#name, name);
     const before = isNew
       ? null

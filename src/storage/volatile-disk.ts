@@ -44,10 +44,9 @@ export class VolatileDisk implements Disk {
       before: this.#checkpoint,
     }));
     for (const change of changes) {
-      const [key] = change;
       const value = readChangedValue(change);
-      if (value === undefined) this.#state.delete(key);
-      else this.#state.set(key, value);
+      if (value === undefined) this.#state.delete(change.name);
+      else this.#state.set(change.name, value);
     }
     this.#checkpoint = checkpoint;
     done(null);

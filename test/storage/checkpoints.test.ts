@@ -8,7 +8,7 @@ import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
-import { start } from '../support/disk-model.ts';
+import { start, toChanges } from '../support/disk-model.ts';
 
 const at = (index: number): Checkpoint => ({
   index,
@@ -39,7 +39,7 @@ function begun() {
   disk.write({ type: 'persist', hardState: null, log: { from: 1, entries: [entry, entry, entry] } });
   disk.sync(() => {});
   finish(engine);
-  disk.checkpoint(at(1), items('old'), () => {});
+  disk.checkpoint(at(1), toChanges(items('old')), () => {});
   finish(engine);
   return { engine, disk };
 }
@@ -60,7 +60,7 @@ describe('a checkpoint that takes many commits', () => {
   it('stays in slices if a single entry has changed all its items', () => {
     const { engine, disk } = begun();
     const commit = vi.spyOn(engine, 'commit');
-    disk.checkpoint(at(2), items('new', 0, 1000), () => {});
+    disk.checkpoint(at(2), toChanges(items('new', 0, 1000)), () => {});
     const entry = { term: 1, op: null, origin: null, number: 0, bytes: 1 };
     disk.write({ type: 'persist', hardState: null, log: { from: 4, entries: [entry] } });
     disk.sync(() => {});
@@ -73,7 +73,7 @@ describe('a checkpoint that takes many commits', () => {
     const reader = disk.openSnapshot() as SnapshotReader;
     disk.checkpoint(
       at(2),
-      Array.from({ length: 300 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)]),
+      toChanges(Array.from({ length: 300 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)])),
       () => {},
     );
     finish(engine);
@@ -84,7 +84,7 @@ describe('a checkpoint that takes many commits', () => {
   it('costs a reader of an earlier one no further search', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot() as SnapshotReader;
-    disk.checkpoint(at(2), items('new'), () => {});
+    disk.checkpoint(at(2), toChanges(items('new')), () => {});
     finish(engine);
     const last = vi.spyOn(engine, 'last');
     expect(reader.get('item 1')).toBe('old');
@@ -93,7 +93,7 @@ describe('a checkpoint that takes many commits', () => {
 
   it('becomes visible only when it is complete', () => {
     const { engine, disk } = begun();
-    disk.checkpoint(at(3), items('new'), () => {});
+    disk.checkpoint(at(3), toChanges(items('new')), () => {});
     let commits = 0;
     for (let isTaken = false; !isTaken; commits += 1) {
       const reader = disk.openSnapshot();
@@ -107,13 +107,13 @@ describe('a checkpoint that takes many commits', () => {
 
   it('and is interrupted by a crash does not mix with the next one', () => {
     const { engine, disk } = begun();
-    disk.checkpoint(at(3), items('never'), () => {});
+    disk.checkpoint(at(3), toChanges(items('never')), () => {});
     engine.complete();
     engine.complete();
     const after = engine.crashed(0, null);
     const again = begin(after);
     expect(shown(again.openSnapshot())).toEqual({ old: MANY });
-    again.checkpoint(at(2), items('new', MANY - 1), () => {});
+    again.checkpoint(at(2), toChanges(items('new', MANY - 1)), () => {});
     finish(after);
     expect(shown(again.openSnapshot())).toEqual({ old: MANY - 1, new: 1 });
   });
@@ -122,9 +122,9 @@ describe('a checkpoint that takes many commits', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot();
     const first = reader?.read(null, 500);
-    disk.checkpoint(at(2), items('new'), () => {});
+    disk.checkpoint(at(2), toChanges(items('new')), () => {});
     finish(engine);
-    disk.checkpoint(at(3), items('newer', 0, 10), () => {});
+    disk.checkpoint(at(3), toChanges(items('newer', 0, 10)), () => {});
     finish(engine);
     expect(first?.next).not.toBe(null);
     expect(shown(reader)).toEqual({ old: MANY });
@@ -141,7 +141,7 @@ describe('a checkpoint that takes many commits', () => {
   it('ends when a later snapshot is installed', () => {
     const { engine, disk } = begun();
     const done: (unknown | null)[] = [];
-    disk.checkpoint(at(3), items('never'), (failure) => done.push(failure));
+    disk.checkpoint(at(3), toChanges(items('never')), (failure) => done.push(failure));
     engine.complete();
     disk.write({
       type: 'snapshot.stage',

@@ -12,6 +12,7 @@ import {
   emptyModel,
   readAll,
   start,
+  toChanges,
   told,
 } from '../support/disk-model.ts';
 
@@ -128,7 +129,7 @@ class Play {
     for (const step of steps) {
       if (step.type === 'checkpoint') {
         this.#waiting = step;
-        disk.checkpoint(step.at, step.changes, () => {});
+        disk.checkpoint(step.at, toChanges(step.changes), () => {});
       } else {
         applyWrite(this.model, step);
         disk.write(step);

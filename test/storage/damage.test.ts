@@ -4,7 +4,7 @@ import type { Key } from '../../src/storage/engine.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
-import { readAll, start } from '../support/disk-model.ts';
+import { readAll, start, toChanges } from '../support/disk-model.ts';
 
 const at = (index: number): Checkpoint => ({
   index,
@@ -43,10 +43,10 @@ function filled(): CrashEngine {
   engine.complete();
   disk.checkpoint(
     at(2),
-    [
+    toChanges([
       ['key/"a"', 1],
       ['key/"b"', 2],
-    ],
+    ]),
     () => {},
   );
   engine.complete();
@@ -63,7 +63,7 @@ function filled(): CrashEngine {
   disk.sync(() => {});
   engine.complete();
   let isTaken = false;
-  disk.checkpoint(at(3), [['key/"a"', 7]], () => {
+  disk.checkpoint(at(3), toChanges([['key/"a"', 7]]), () => {
     isTaken = true;
   });
   while (!isTaken) engine.complete();

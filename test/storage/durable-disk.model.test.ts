@@ -18,6 +18,7 @@ import {
   readAll,
   readCheckpoint,
   start,
+  toChanges,
   told,
 } from '../support/disk-model.ts';
 
@@ -197,7 +198,7 @@ class Incarnations {
     const changes = [...this.#items(n, 4), ...many];
     const own = { at, changes };
     this.#pending = own;
-    this.opened.disk.checkpoint(at, changes, (failure) => {
+    this.opened.disk.checkpoint(at, toChanges(changes), (failure) => {
       expect(failure).toBe(null);
       if (this.#pending === own) this.#pending = null;
     });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { DiskFailure, DiskWrite } from '../../src/runtime/ports.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
-import { emptyModel, readAll, start, told } from '../support/disk-model.ts';
+import { emptyModel, readAll, start, toChanges, told } from '../support/disk-model.ts';
 
 const FAILURES: readonly DiskFailure[] = [
   { kind: 'full', text: 'no space left on device' },
@@ -66,7 +66,7 @@ describe.each(FAILURES)('a commit that fails ($kind)', (failure) => {
     finish(engine, null);
     const told2: (DiskFailure | null)[] = [];
     const at = { index: 1, term: 1, membership: { voters: [], outgoing: [], learners: [] } };
-    disk.checkpoint(at, [['a', 1]], (reason) => told2.push(reason));
+    disk.checkpoint(at, toChanges([['a', 1]]), (reason) => told2.push(reason));
     engine.fail(failure);
     expect(told2).toEqual([failure]);
     const { opened } = finish(engine, start(engine));

@@ -3,7 +3,7 @@ import { FORMAT } from '../../src/protocol/format.ts';
 import { inspect } from '../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
-import { start } from '../support/disk-model.ts';
+import { start, toChanges } from '../support/disk-model.ts';
 
 const MEMBERSHIP = { voters: ['a', 'b'], outgoing: [], learners: ['d'] };
 
@@ -20,10 +20,10 @@ function filled(): CrashEngine {
   const checkpoint = { index: 2, term: 1, membership: MEMBERSHIP };
   disk.checkpoint(
     checkpoint,
-    [
+    toChanges([
       ['a', 1],
       ['b', 2],
-    ],
+    ]),
     () => {},
   );
   finish(engine, null);

@@ -5,6 +5,7 @@ import { membershipOf } from '../../machines/raft/membership.ts';
 import type { StateItem } from '../../machines/raft/types.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
+import { toChanges } from '../support/disk-model.ts';
 
 const at = (index: number) => ({ index, term: 1, membership: membershipOf(['n1']) });
 
@@ -67,7 +68,7 @@ describe('a disk in memory', () => {
             index += 1;
             state = new Map([...state, ...one.items]);
             let isDone = false;
-            disk.checkpoint(at(index), one.items, () => {
+            disk.checkpoint(at(index), toChanges(one.items), () => {
               isDone = true;
             });
             expect(isDone).toBe(true);

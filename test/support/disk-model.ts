@@ -2,7 +2,7 @@ import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import { loadEntries } from '../../src/replica/raft/applied-state.ts';
-import type { DiskWrite } from '../../src/runtime/ports.ts';
+import type { DiskWrite, StateChange } from '../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
@@ -146,4 +146,8 @@ export function readCheckpoint(disk: DurableDisk<Uint8Array>): unknown {
 
 function sorted<T>(map: ReadonlyMap<string, T>): (readonly [string, T])[] {
   return [...map].sort(([a], [b]) => (a < b ? -1 : 1));
+}
+
+export function toChanges(items: readonly StateItem[]): StateChange[] {
+  return items.map(([name, value]) => ({ name, value }));
 }

@@ -109,12 +109,25 @@ export class AppliedState {
       yield 1 + watchCost;
       while (admit?.(entry) === false) yield BLOCKED;
       this.applying = entry;
-      const result = yield* this.state.applyEntry(index, entry);
+      const result = yield* this.#applyAtomically(index, entry);
       this.applying = null;
       this.appliedBytes += entry.bytes;
       this.#applied.entries.push(entry);
       if (result !== null) this.#applied.results.push(result);
       index += 1;
+    }
+  }
+
+  *#applyAtomically(index: number, entry: Entry): Sliced<Result | null> {
+    const { items, keys } = this.state;
+    const { publications } = items;
+    const { revision } = keys.history;
+    const work = this.state.applyEntry(index, entry);
+    for (let step = work.next(); ; step = work.next()) {
+      if (step.done) return step.value;
+      const isHidden = items.publications === publications && keys.history.revision === revision;
+      invariant(isHidden, 'an entry never pauses once its writes are visible', () => ({ index }));
+      yield step.value;
     }
   }
 
@@ -156,7 +169,7 @@ export class AppliedState {
     for (const [to, open] of this.#readers) {
       // The limit is checked one checkpoint late, so that a single large one ends no transfer.
       if (open.pinnedBytes > (this.#host.maxPinnedBytes ?? Number.POSITIVE_INFINITY)) this.endChunks(to);
-      for (const [name, , isNew] of changes)
+      for (const { name, isNew } of changes)
         if (!isNew) open.pinnedBytes += PINNED_RECORD_BYTES + name.length;
     }
   }

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache';
+import { invariant } from '../../../machines/assert.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import {
@@ -24,7 +25,7 @@ const MOVED_ITEMS = 4;
 /** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
 const MAX_MOVED_AT_ONCE = 20_000;
 
-type Change = [name: string, value: Json | undefined, isNew: boolean, isText: boolean];
+type Change = { readonly name: string; value: Json | undefined; readonly isNew: boolean; isText: boolean };
 
 /** How memory holds a written item. Reads return the same value either way. */
 type WriteOptions = {
@@ -47,15 +48,15 @@ class Layer {
   clones = 0;
 
   add(change: Change): void {
-    this.changes.set(change[0], change);
-    this.sorted.set(change[0], change);
+    this.changes.set(change.name, change);
+    this.sorted.set(change.name, change);
   }
 
   /** Gives a change another value. Without clones, that needs no search in the tree. */
   replace(change: Change, value: Json | undefined, isText: boolean): void {
-    if (this.clones > 0) return this.add([change[0], value, change[2], isText]);
-    change[1] = value;
-    change[3] = isText;
+    if (this.clones > 0) return this.add({ ...change, value, isText });
+    change.value = value;
+    change.isText = isText;
   }
 
   delete(name: string): void {
@@ -82,6 +83,8 @@ function release(checkpoint: SharedCheckpoint | null): void {
  */
 export class StateItems {
   onDamage: (failure: DiskFailure) => void = () => {};
+  /** How often `isolate` has made writes visible. */
+  publications = 0;
   #checkpoint: SharedCheckpoint | null = null;
   /** Increases whenever readers may see other items. */
   #version = 0;
@@ -98,7 +101,7 @@ export class StateItems {
   constructor(cacheCharacters = CACHE_CHARACTERS) {
     this.#cache = new LRUCache({
       maxSize: cacheCharacters,
-      sizeCalculation: ([name, value]) => ENTRY_CHARACTERS + name.length + estimateSize(value),
+      sizeCalculation: ({ name, value }) => ENTRY_CHARACTERS + name.length + estimateSize(value),
     });
   }
 
@@ -112,7 +115,7 @@ export class StateItems {
     const known = this.#findChange(name) ?? this.#cache.get(name);
     if (known !== undefined) return readChangedValue(known) as T | undefined;
     const value = this.#read(this.#checkpoint, name);
-    this.#cache.set(name, [name, value]);
+    this.#cache.set(name, { name, value });
     return value as T | undefined;
   }
 
@@ -160,6 +163,7 @@ export class StateItems {
     const [newest] = this.#layers;
     newest.clones += 1;
     if (checkpoint !== null) checkpoint.users += 1;
+    let isClosed = false;
     const read = <T>(name: string) => {
       const change = findChange(layers, name);
       return (change === undefined ? this.#read(checkpoint, name) : readChangedValue(change)) as
@@ -174,6 +178,8 @@ export class StateItems {
       reportDamage: (error) => this.reportDamage(error),
       readAll: () => this.#readAll(layers, checkpoint),
       close: () => {
+        invariant(!isClosed, 'a frozen view is closed once');
+        isClosed = true;
         newest.clones -= 1;
         release(checkpoint);
       },
@@ -197,10 +203,12 @@ export class StateItems {
       throw error;
     }
     newest.clones -= 1;
+    this.publications += 1;
   }
 
   /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
   takeChanges(): readonly StateChange[] {
+    invariant(this.#visible === null, 'no checkpoint begins within an entry');
     const [{ sorted }] = this.#layers;
     this.#layers.unshift(new Layer());
     // Sorted order lets the storage engine write each disk page only once.
@@ -291,14 +299,14 @@ export class StateItems {
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
     this.#version += 1;
-    if (change === undefined) layer.add([name, value, isNew, isText]);
-    else if (change[2] && value === undefined) {
+    if (change === undefined) layer.add({ name, value, isNew, isText });
+    else if (change.isNew && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
     } else layer.replace(change, value, isText);
     // This write does not belong to the paused work.
-    this.#visible?.set(name, [name, value, isNew, isText]);
-    if (isNew && options?.isCached) this.#cache.set(name, [name, value, isNew, isText]);
+    this.#visible?.set(name, { name, value, isNew, isText });
+    if (isNew && options?.isCached) this.#cache.set(name, { name, value, isNew, isText });
     // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
     else if (isNew) this.#cache.delete(name);
     this.#move(MOVED_ITEMS);
@@ -307,7 +315,7 @@ export class StateItems {
   #move(count: number): void {
     for (let left = count; left > 0 && this.#settled.size > 0; left -= 1) {
       const change = this.#unmoved.next().value as Change;
-      const [name, value, isNew] = change;
+      const { name, value, isNew } = change;
       this.#settled.delete(name);
       if (value === undefined) this.#cache.delete(name);
       // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom

@@ -78,7 +78,7 @@ class Node {
   checkpoint(): void {
     this.#disk = new Map(this.#disk);
     for (const change of this.items.takeChanges()) {
-      const [name, , isNew] = change;
+      const { name, isNew } = change;
       const value = readChangedValue(change);
       expect(isNew && this.#disk.has(name)).toBe(false);
       if (value === undefined) this.#disk.delete(name);

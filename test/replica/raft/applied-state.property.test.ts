@@ -6,7 +6,7 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
-import type { Disk, DiskFailure, SnapshotReader } from '../../../src/runtime/ports.ts';
+import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../../src/runtime/ports.ts';
 import { DurableDisk } from '../../../src/storage/durable-disk.ts';
 import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
 import { PlainRecords } from '../../../src/storage/records.ts';
@@ -38,13 +38,16 @@ class CheckpointDisk implements Disk {
 
   checkpoint(
     checkpoint: Checkpoint,
-    changes: readonly StateItem[],
+    changes: readonly StateChange[],
     done: (failure: DiskFailure | null) => void,
   ): void {
     if (this.failure !== null) return done(this.failure);
     this.given.push(changes.length);
     this.checkpoint_ = checkpoint;
-    this.state = new Map([...this.state, ...changes.map(([key, value]) => [key, value] as const)]);
+    this.state = new Map([
+      ...this.state,
+      ...changes.map(({ name, value }) => [name, value as Json] as const),
+    ]);
     done(null);
   }
 

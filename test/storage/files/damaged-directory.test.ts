@@ -13,6 +13,7 @@ import { inspect } from '../../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { toChanges } from '../../support/disk-model.ts';
 import { SOAK } from '../../support/more.ts';
 
 const ITEMS = Array.from(
@@ -69,7 +70,7 @@ beforeAll(async () => {
     }
     disk.sync(() => {});
     const at = { index: 150, term: 1, membership: { voters: ['a'], outgoing: [], learners: [] } };
-    await new Promise((resolve) => disk.checkpoint(at, ITEMS, resolve));
+    await new Promise((resolve) => disk.checkpoint(at, toChanges(ITEMS), resolve));
   });
   // The next start copies the journal into the database.
   await live(directory, () => Promise.resolve());

@@ -128,7 +128,7 @@ describe('the simulator finds', () => {
   it('checkpoints without the messages of kafka', () => {
     const { takeChanges } = ReplicatedState.prototype;
     vi.spyOn(ReplicatedState.prototype, 'takeChanges').mockImplementation(function (this: ReplicatedState) {
-      return takeChanges.call(this).filter(([name]) => !name.includes('message'));
+      return takeChanges.call(this).filter(({ name }) => !name.includes('message'));
     });
     expect(firstFailure('kafka')).toContain('the result of the committed log');
   });
