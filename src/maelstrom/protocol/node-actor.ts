@@ -57,7 +57,7 @@ export type NodeActorOptions = {
 /** A running actor. `transition` is the one that it is taking. */
 type Member = {
   readonly path: string;
-  readonly timers: Set<string>;
+  timers: Set<string>;
   snapshot: unknown;
   transition: (ActorStep & { snapshot: unknown; effects: SendEvent[] }) | null;
   call: string | null;
@@ -80,7 +80,7 @@ export class NodeActor {
   /** The root and its running descendants, by their paths. */
   readonly actors = new Map<string, AnyActorRef>();
   /** The running timers, by their names. */
-  readonly timers = new Map<string, Timer>();
+  timers = new Map<string, Timer>();
   /** The `rpc` actors that wait for a reply, by destination and `msg_id`. */
   readonly calls = new Map<string, AnyActorRef>();
   lastCallId = 0;
@@ -126,6 +126,7 @@ export class NodeActor {
       this.#removeEnded();
       return step;
     } catch (error) {
+      this.#failure = { error };
       throw this.#explain(error);
     } finally {
       this.#step = null;
@@ -145,8 +146,31 @@ export class NodeActor {
         return context[field] === this.#storedValues.get(field) ? [] : [[field, this.#store(field)]];
       });
     } catch (error) {
+      this.#failure = { error };
       throw this.#explain(error);
     }
+  }
+
+  /**
+   * Returns a function that takes this node back to its present state, and says whether it could. Without children, that
+   * state is only an immutable snapshot and a few fields. With children now, the result is null.
+   */
+  checkpoint(): (() => boolean) | null {
+    const isAlone = () =>
+      this.actors.size === 1 && this.snapshot.status === 'active' && this.#failure === null;
+    if (!isAlone()) return null;
+    const { snapshot, lastCallId, anonymousChildren } = this;
+    const root = this.#root as AnyActor;
+    const timers = [...this.timers];
+    return () => {
+      if (!isAlone()) return false;
+      Reflect.set(root, '_snapshot', snapshot);
+      this.lastCallId = lastCallId;
+      this.anonymousChildren = anonymousChildren;
+      this.timers = new Map(timers);
+      (this.#members.get(root) as Member).timers = new Set(this.timers.keys());
+      return true;
+    };
   }
 
   #store(field: string): string | null {

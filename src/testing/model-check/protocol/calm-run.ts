@@ -24,7 +24,7 @@ export type Miss = {
 };
 
 /** A randomized protocol needs many attempts, however long its timers are. */
-const MIN_ROUNDS = 500;
+const MIN_STEPS_PER_PROCESS = 500;
 /** Delays that double would postpone the deadline for ever. */
 const MAX_ELAPSED_MS = 365 * 86_400_000;
 /** Time passes after so many deliveries, even if the nodes keep answering each other. */
@@ -111,7 +111,7 @@ export class CalmRun {
   }
 
   #isOverdue(): boolean {
-    if (this.holds || this.#steps.length < MIN_ROUNDS * this.#states.length) return false;
+    if (this.holds || this.#steps.length < MIN_STEPS_PER_PROCESS * this.#states.length) return false;
     return this.#nowMs >= Math.min(livenessHorizon(this.#longestDelayMs).deadlineMs, MAX_ELAPSED_MS);
   }
 

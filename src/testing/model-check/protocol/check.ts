@@ -24,7 +24,14 @@ export type ProtocolBounds = {
 };
 
 /** The options of `check` for a protocol. */
-export type ProtocolCheckOptions = ProtocolBounds & Pick<SearchOptions, 'maxStates' | 'onProgress'>;
+export type ProtocolCheckOptions = ProtocolBounds &
+  Pick<SearchOptions, 'maxStates' | 'onProgress'> & {
+    /**
+     * So many moves are taken before liveness is checked in the new states.
+     * @internal
+     */
+    readonly batch?: number;
+  };
 
 export type Conclusion =
   | { readonly type: 'holds' }
@@ -42,8 +49,7 @@ type Goal = {
   readonly passed: Set<string>;
 };
 
-/** The work of the first turn, and of each later turn of the plain and the decoupled search. */
-const TURNS = { first: 2000, plain: 2000, decoupled: 20_000 };
+const BATCH = 1000;
 /** Each state of a node costs a replay of its history. */
 const MAX_HISTORY = 2000;
 /** The limits are checked after so much work. A step of a real actor counts more. */
@@ -61,7 +67,7 @@ export class ProtocolCheck {
   readonly #safety: SafetyChecker;
   #goals: readonly Goal[];
   readonly #transientGoals: Goal[] = [];
-  #searches: ProtocolSearch[] = [];
+  #search: ProtocolSearch | null = null;
   #work = 0;
   #isSearching = false;
 
@@ -80,13 +86,12 @@ export class ProtocolCheck {
   }
 
   get progress(): Progress {
-    const total = (count: (search: ProtocolSearch) => number) =>
-      this.#searches.reduce((sum, one) => sum + count(one), 0);
+    const { states = [], work = 0, depth = 0, expanded = 0 } = this.#search ?? {};
     return {
-      states: total(({ states }) => states.length),
-      steps: total(({ work }) => work),
-      depth: Math.max(0, ...this.#searches.map(({ depth }) => depth)),
-      open: total(({ states, expanded }) => states.length - expanded),
+      states: states.length,
+      steps: work,
+      depth,
+      open: states.length - expanded,
       bytes: residentBytes(),
     };
   }
@@ -138,32 +143,36 @@ export class ProtocolCheck {
   }
 
   /**
-   * Two searches take turns until one ends. The decoupled one usually needs far fewer states to cover everything. The
-   * plain one finds bugs sooner, and goes on if a single node has endless states.
+   * One batch without decoupling finds shallow bugs with their plainest traces. That search also takes over if a single
+   * node has too many states.
    */
   #explore(): Counterexample | null {
     const plain = new ProtocolSearch(this.model, false);
-    this.#searches = [plain, new ProtocolSearch(this.model, true)];
-    for (;;) {
-      for (const search of this.#searches) {
-        try {
-          const found = this.#takeTurn(search, search === plain ? TURNS.plain : TURNS.decoupled);
-          if (found !== null || search.isComplete) return found;
-        } catch (error) {
-          if (!(error instanceof ClosureTooLarge)) throw error;
-          this.#searches = [plain];
-        }
-      }
+    const shallow = this.#exploreBatch(plain);
+    if (shallow !== null || plain.isComplete) return shallow;
+    try {
+      return this.#exploreAll(new ProtocolSearch(this.model, true));
+    } catch (error) {
+      if (!(error instanceof ClosureTooLarge)) throw error;
+      return this.#exploreAll(plain);
     }
   }
 
+  #exploreAll(search: ProtocolSearch): Counterexample | null {
+    let found: Counterexample | null = null;
+    while (found === null && !search.isComplete) found = this.#exploreBatch(search);
+    return found;
+  }
+
   /** Safety comes first, because a liveness failure often only follows from an unsafe state. */
-  #takeTurn(search: ProtocolSearch, work: number): Counterexample | null {
+  #exploreBatch(search: ProtocolSearch): Counterexample | null {
     const firstNew = search.states.length;
-    for (const end = search.work + work; search.work < end && !search.isComplete; ) {
+    for (const end = search.work + (this.options.batch ?? BATCH); search.work < end && !search.isComplete; ) {
       for (const state of this.#advance(search)) {
+        const known = this.#safety.evaluations + this.histories.size;
         const found = this.#checkSafety(search, state);
         if (found !== null) return found;
+        if (firstNew > 0 && this.#safety.evaluations + this.histories.size > known) search.prefer(state);
       }
     }
     for (const state of search.states.slice(firstNew)) {
@@ -181,10 +190,9 @@ export class ProtocolCheck {
   /** Explores the histories in which a transient goal has not held yet. */
   #exploreUntil(goal: Goal): Counterexample | null {
     const search = new ProtocolSearch(this.model, false);
-    this.#searches.push(search);
     while (!search.isComplete) {
       for (const state of this.#advance(search)) {
-        state.isSubsumed ||= new CalmRun(this.model, goal.property, anyCombination(state)).holds;
+        state.isOpen &&= !new CalmRun(this.model, goal.property, anyCombination(state)).holds;
         const path = this.#findMiss(search, state, goal);
         if (path !== null) return this.#explainMiss(path, goal);
       }
@@ -196,8 +204,8 @@ export class ProtocolCheck {
   #advance(search: ProtocolSearch): SearchState[] {
     const { maxStates = Number.POSITIVE_INFINITY } = this.options;
     const known = search.states.length;
-    if (this.#searches.reduce((sum, { states }) => sum + states.length, 0) > maxStates)
-      throw new CutOff('it has reached the limit on states');
+    this.#search = search;
+    if (known > maxStates) throw new CutOff('it has reached the limit on states');
     if (search.depth > MAX_HISTORY) throw new CutOff(`a run has more than ${MAX_HISTORY} steps`);
     this.#poll(4);
     search.advance();

@@ -39,7 +39,11 @@ export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
   step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
   observe(): Observation;
+  /** Returns a function that tries to take this process back to its present state. */
+  checkpoint?(): Rewind | null;
 };
+
+export type Rewind = () => Process | null;
 
 const UPTIMES_MS = [0, 60_000, 3_600_000];
 
@@ -110,6 +114,19 @@ export class NodeProcess implements Process {
     const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];
     const actors = [...snapshots].map(([path, snapshot]) => [path, identify(snapshot)]);
     return { key: fingerprint([counters, actors, pending]), snapshots, survivor };
+  }
+
+  checkpoint(): Rewind | null {
+    const rewind = this.#actor.checkpoint();
+    if (rewind === null) return null;
+    const draws = this.#draws;
+    const uptimeMs = this.#uptimeMs;
+    return () => {
+      if (!rewind()) return null;
+      this.#draws = draws;
+      this.#uptimeMs = uptimeMs;
+      return this;
+    };
   }
 
   /** The readings of one step, during which the clocks stand still. */

@@ -11,6 +11,7 @@ import {
   NodeProcess,
   type Observation,
   type Process,
+  type Rewind,
   ServicesProcess,
 } from './processes.ts';
 import { type Interned, memoize } from './tables.ts';
@@ -19,6 +20,7 @@ import { type Interned, memoize } from './tables.ts';
  * What each input does to each state of a process, computed once. A running actor cannot be copied, so a state is
  * reached again by replaying the inputs of that process on a new one (Godefroid, "Model Checking for Programming
  * Languages using VeriSoft", 1997). That is cheap, because most states of a cluster combine known states of its nodes.
+ * A node without children is rewound instead, which saves the replay.
  */
 
 export type ProcessState = Interned &
@@ -28,6 +30,7 @@ export type ProcessState = Interned &
     /** The last step of the shortest known way from a start, and the length of that way. */
     origin: Reaction | null;
     depth: number;
+    rewind: Rewind | null;
     readonly reactions: Map<Input, Decision>;
   };
 
@@ -52,7 +55,7 @@ export class Nondeterminism extends Error {}
 
 export const START: Input = { type: 'start' };
 const NO_EFFECTS = { sent: [], timers: new Map<string, null>() } as const;
-/** So many processes stay alive in their latest states, where they save a replay. */
+/** So many processes that cannot be rewound stay alive in their latest states, where they save a replay. */
 const MAX_LIVE = 500;
 /** For each type of input, so many steps are repeated at the end. */
 const SAMPLES = 20;
@@ -115,7 +118,15 @@ export class Reactions {
     }
     this.#onStep(known === undefined);
     if (known !== undefined) return known;
-    const reaction = this.#run(state, input, (source, options) => made.shift() ?? choose(source, options));
+    const process = state.rewind?.() ?? this.#live.get(state) ?? this.#replay(state);
+    this.#live.delete(state);
+    const reaction = this.#run(
+      process,
+      state,
+      input,
+      (source, options) => made.shift() ?? choose(source, options),
+    );
+    if (reaction.error === null) this.#keep(process, reaction.after);
     this.#remember(reaction);
     return reaction;
   }
@@ -126,15 +137,19 @@ export class Reactions {
    */
   verify(reactions: readonly Reaction[]): void {
     for (const expected of [...this.#samples.values(), reactions].flat()) {
-      const { after, sent, error } = this.#run(expected.before, expected.input, repeatChoices(expected));
+      const { after, sent, error } = this.#run(
+        this.#replay(expected.before),
+        expected.before,
+        expected.input,
+        repeatChoices(expected),
+      );
       const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
       if (after !== expected.after || error !== expected.error || idsOf(sent) !== idsOf(expected.sent))
         throw this.#blame(expected);
     }
   }
 
-  #run(before: ProcessState, input: Input, choose: Choose): Reaction {
-    const process = this.#live.get(before) ?? this.#replay(before);
+  #run(process: Process, before: ProcessState, input: Input, choose: Choose): Reaction {
     const choices: Choice[] = [];
     try {
       const step = process.step(input, (source, options) => {
@@ -146,16 +161,20 @@ export class Reactions {
       const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
       for (const message of sent) if (isClient(message.dest)) checkReply(this.cluster.protocol, message);
-      if (after !== before) this.#live.delete(before);
-      if (this.#live.size >= MAX_LIVE) this.#live.clear();
-      this.#live.set(after, process);
       const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
       return { before, input, choices, after, sent, timers, error: null };
     } catch (error) {
       if (!(error instanceof ChartError)) throw error;
-      this.#live.delete(before);
       return { before, input, choices, after: before, ...NO_EFFECTS, error: error.message };
     }
+  }
+
+  /** Keeps a process for further steps from the state that it is in. */
+  #keep(process: Process, state: ProcessState): void {
+    state.rewind = process.checkpoint?.() ?? null;
+    if (state.rewind !== null) return;
+    if (this.#live.size >= MAX_LIVE) this.#live.clear();
+    this.#live.set(state, process);
   }
 
   #replay(state: ProcessState): Process {
@@ -165,6 +184,7 @@ export class Reactions {
     if (state.origin === null) return process;
     try {
       for (const reaction of history.reverse()) process.step(reaction.input, repeatChoices(reaction));
+      state.rewind = process.checkpoint?.() ?? null;
       if (process.observe().key === state.key) return process;
     } catch (error) {
       if (!(error instanceof ChartError)) throw error;
@@ -179,6 +199,7 @@ export class Reactions {
       process,
       origin: null,
       depth: 0,
+      rewind: null,
       reactions: new Map(),
     }));
   }

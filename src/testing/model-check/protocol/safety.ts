@@ -16,6 +16,8 @@ export class SafetyChecker {
   readonly unmet: Set<ProtocolProperty>;
   /** Whether a property has read `down`. */
   readsDown = false;
+  /** The number of combinations that were new to the properties. */
+  evaluations = 0;
   readonly #nodes: readonly string[];
   readonly #invariants: readonly ProtocolProperty[];
   readonly #fields = new Set<string | symbol>();
@@ -42,6 +44,7 @@ export class SafetyChecker {
   findViolation(sets: readonly IdSet<Local>[]): readonly Local[] | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
     const found = this.#combinations.find(sets, (locals) => {
+      this.evaluations += 1;
       this.#onEvaluation();
       return this.findBroken(locals) !== undefined;
     });

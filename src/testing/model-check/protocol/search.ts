@@ -1,10 +1,11 @@
+import TinyQueue from 'tinyqueue';
 import { PairMap } from '../tables.ts';
 import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from './model.ts';
 import type { Message } from './processes.ts';
 import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
 
 /**
- * A breadth-first search that reaches every combination of local states, but visits far fewer states than the cluster
+ * A search that reaches every combination of local states, but visits far fewer states than the cluster
  * has. Properties never read the duplicable messages, so no verdict depends on what it leaves out.
  *
  * 1. Decoupling (Gnad and Hoffmann, "Star-Topology Decoupled State Space Search", 2018). A transition is silent if it
@@ -59,7 +60,8 @@ export type SearchState = {
   readonly parent: SearchState | Beginning;
   readonly move: Move | null;
   readonly depth: number;
-  isSubsumed: boolean;
+  /** False once its moves were taken, or need not be. */
+  isOpen: boolean;
 };
 
 /** The steps from a first state to one combination of local states. */
@@ -69,13 +71,15 @@ export type Path = { readonly beginning: Beginning; readonly transitions: readon
 export class ClosureTooLarge extends Error {}
 
 const MAX_CLOSURE = { states: 20_000, steps: 100 };
+/** Preferred states may have no end, so the oldest open state gets every so many turns. */
+const OLDEST_EVERY = 4;
 /** Replies may lead to further replies without end. */
 const MAX_EAGER_MOVES = 200;
 
 export class ProtocolSearch {
   /** The states that were not subsumed when they were found, in that order. */
   readonly states: SearchState[] = [];
-  /** The number of states whose moves were taken. */
+  /** No state before this index is open. */
   expanded = 0;
   /** The number of moves and silent transitions so far. */
   work = 0;
@@ -87,6 +91,8 @@ export class ProtocolSearch {
   readonly #messageSets = new IdSets<Message>();
   readonly #leaves = new Map<string, Leaf>();
   readonly #labels = new Map<Effect | null, Map<IdSet<Message>, Label>>();
+  readonly #preferred = new TinyQueue<SearchState>([], (a, b) => a.depth - b.depth);
+  #turns = 0;
   readonly #antichains: readonly Antichains[];
 
   /** @param isDecoupled if false, no transition counts as silent, and each set has one local state */
@@ -109,10 +115,21 @@ export class ProtocolSearch {
    */
   advance(): void {
     if (this.states.length === 0) return this.#begin();
-    const state = this.states[this.expanded] as SearchState;
-    for (const leaf of state.isSubsumed ? [] : state.leaves)
+    this.#turns += 1;
+    const preferred = this.#turns % OLDEST_EVERY === 0 ? undefined : this.#preferred.pop();
+    const state = preferred ?? (this.states[this.expanded++] as SearchState);
+    if (!state.isOpen) return;
+    state.isOpen = false;
+    for (const leaf of state.leaves)
       for (const move of this.#movesOf(leaf)) this.#visit(this.#take(state, move, state.depth + 1));
-    this.expanded += 1;
+  }
+
+  /**
+   * Lets a state take its moves early, because it has shown the properties something new (Lipovetzky and Geffner,
+   * "Best-First Width Search", 2017). That finds deep bugs sooner, and does not change what a complete search reaches.
+   */
+  prefer(state: SearchState): void {
+    this.#preferred.push(state);
   }
 
   /** Finds the steps that lead to one combination of a state, from the last to the first. */
@@ -154,7 +171,7 @@ export class ProtocolSearch {
         const outbox = this.#messageSets.of(start.duplicable);
         return this.#leafOf(i, [locals[i] as Local], parts[i] as IdSet<Message>, outbox) as Leaf;
       });
-      this.#visit({ leaves, shared, parent: beginning, move: null, depth: 0, isSubsumed: false });
+      this.#visit({ leaves, shared, parent: beginning, move: null, depth: 0, isOpen: true });
     }
   }
 
@@ -191,7 +208,7 @@ export class ProtocolSearch {
       if (next === null) return null;
       leaves[leaf.process] = next;
     }
-    return { leaves, shared, parent, move, depth, isSubsumed: false };
+    return { leaves, shared, parent, move, depth, isOpen: true };
   }
 
   #resultOf(move: Move): Leaf | null {
@@ -335,7 +352,7 @@ class Antichains {
     for (let i = group.length - 1; i >= 0; i -= 1) if (subsumes(group[i] as SearchState, state)) return false;
     const kept: SearchState[] = [];
     for (const known of group) {
-      if (subsumes(state, known)) known.isSubsumed = true;
+      if (subsumes(state, known)) known.isOpen = false;
       else kept.push(known);
     }
     this.#groups[index] = kept.concat(state);
