@@ -8,13 +8,6 @@ import { executorMachine } from './durable/executor.machine.ts';
 import { ownershipMachine } from './durable/ownership.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
-import { broadcastMachine } from './handlers/broadcast.machine.ts';
-import { counterMachine } from './handlers/counter.machine.ts';
-import { gSetMachine } from './handlers/g-set.machine.ts';
-import { kafkaLogMachine } from './handlers/kafka-log.machine.ts';
-import { readCommittedMachine } from './handlers/read-committed.machine.ts';
-import { transactionMachine } from './handlers/transaction.machine.ts';
-import { uniqueIdsMachine } from './handlers/unique-ids.machine.ts';
 import { leaseMachine } from './keys/lease.machine.ts';
 import { maelstromIoMachine } from './maelstrom/maelstrom-io.machine.ts';
 import { raftMachine } from './raft/raft.machine.ts';
@@ -243,70 +236,6 @@ export const catalogue = [
       'Burrows 2006, The Chubby Lock Service 2.4: the store checks the generation of a lock with each request',
     ],
   },
-  {
-    name: 'unique-ids',
-    machine: uniqueIdsMachine,
-    title: 'Unique ids',
-    purpose: 'Globally unique ids, generated without messages or disk writes.',
-    sources: ["Maelstrom's workload unique-ids"],
-  },
-  {
-    name: 'broadcast',
-    machine: broadcastMachine,
-    title: 'Broadcast',
-    purpose: 'How a node passes new messages along a tree, in batches.',
-    sources: [
-      "Maelstrom's workload broadcast",
-      'Birman et al. 1999, Bimodal Multicast: an unreliable tree first, then anti-entropy',
-    ],
-  },
-  {
-    name: 'g-set',
-    machine: gSetMachine,
-    title: 'Grow-only set',
-    purpose: 'One element of a set that every node can add to.',
-    sources: [
-      "Maelstrom's workload g-set",
-      'Shapiro, Preguiça, Baquero, Zawirski 2011, A Comprehensive Study of Convergent and Commutative Replicated Data Types: G-Set',
-    ],
-  },
-  {
-    name: 'counter',
-    machine: counterMachine,
-    title: 'Counter',
-    purpose: 'One replica of a counter that every node can change.',
-    sources: [
-      "Maelstrom's workloads g-counter and pn-counter",
-      'Shapiro, Preguiça, Baquero, Zawirski 2011, A Comprehensive Study of Convergent and Commutative Replicated Data Types: G-Counter and PN-Counter',
-    ],
-  },
-  {
-    name: 'kafka-log',
-    machine: kafkaLogMachine,
-    title: 'Kafka-style log',
-    purpose: 'The offsets of one append-only log.',
-    sources: ["Maelstrom's workload kafka"],
-  },
-  {
-    name: 'transaction',
-    machine: transactionMachine,
-    title: 'Transaction',
-    purpose: 'One transaction over lists or registers, which takes effect completely or not at all.',
-    sources: [
-      "Maelstrom's workloads txn-list-append and txn-rw-register",
-      'Thomson et al. 2012, Calvin: replicas agree on an order first, and then execute deterministically',
-    ],
-  },
-  {
-    name: 'read-committed',
-    machine: readCommittedMachine,
-    title: 'Read-committed transactions',
-    purpose: 'One replica that commits transactions locally, even during a partition.',
-    sources: [
-      "Maelstrom's workload txn-rw-register, with --availability total",
-      'Bailis et al. 2014, Highly Available Transactions: Virtues and Limitations: buffered writes with one timestamp',
-    ],
-  },
 ] as const;
 
 export { InvariantViolation, invariant } from './assert.ts';
@@ -334,13 +263,6 @@ export { REQUEST_TABLE } from './durable/requests.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
-export type * from './handlers/broadcast.machine.ts';
-export type * from './handlers/counter.machine.ts';
-export type * from './handlers/g-set.machine.ts';
-export type * from './handlers/kafka-log.machine.ts';
-export type * from './handlers/read-committed.machine.ts';
-export type * from './handlers/transaction.machine.ts';
-export type * from './handlers/unique-ids.machine.ts';
 export * from './json.ts';
 export type { LeaseContext, LeaseEffect, LeaseEvent } from './keys/lease.machine.ts';
 export type {
@@ -389,25 +311,18 @@ export type * from './requests/events.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
 export {
-  broadcastMachine,
-  counterMachine,
   durableActorMachine,
   executorMachine,
   gossipMachine,
-  gSetMachine,
-  kafkaLogMachine,
   leaseMachine,
   linearRegisterMachine,
   lwwRegisterMachine,
   maelstromIoMachine,
   ownershipMachine,
   raftMachine,
-  readCommittedMachine,
   requestMachine,
   rywReadMachine,
   sessionMachine,
   siblingsRegisterMachine,
   tombstoneMachine,
-  transactionMachine,
-  uniqueIdsMachine,
 };

@@ -16,20 +16,16 @@ export const WORKLOADS = [
 ] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
-const WITH_LOG: ReadonlySet<string> = new Set<Workload>([
-  'lin-kv',
-  'ryw-kv',
-  'kafka',
-  'txn-list-append',
-  'txn-rw-register',
-]);
+/** The workloads that a protocol in examples/protocols/ serves. The key-value stores are part of the node itself. */
+export type LessonWorkload = Exclude<Workload, KeyValueWorkload>;
+type KeyValueWorkload = 'lin-kv' | 'ryw-kv' | 'lww-kv';
 
 /** Whether the nodes of this workload elect a leader and replicate a log. */
 export function hasLog(workload: string): boolean {
-  return WITH_LOG.has(workload);
+  return workload === 'lin-kv' || workload === 'ryw-kv';
 }
 
-/** Whether a handler serves this workload (docs/handlers.md). The key-value stores are part of the node itself. */
-export function hasHandler(workload: string): boolean {
-  return workload !== 'lin-kv' && workload !== 'ryw-kv' && workload !== 'lww-kv';
+/** Whether one of the key-value stores serves this workload. */
+export function isKeyValue(workload: string): workload is KeyValueWorkload {
+  return hasLog(workload) || workload === 'lww-kv';
 }

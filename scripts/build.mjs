@@ -42,7 +42,9 @@ const written = new Set();
 const sources = new Set();
 
 async function build(options) {
-  const built = await esbuild.build({ ...options, metafile: true }).catch((error) => {
+  // The examples that solve the workloads import this package by its name.
+  const alias = { ...options.alias, 'actorum/protocol': './src/maelstrom/protocol/index.ts' };
+  const built = await esbuild.build({ ...options, alias, metafile: true }).catch((error) => {
     // esbuild has printed the errors in the sources.
     if (error.errors?.length > 0) process.exit(1);
     throw error;
@@ -53,7 +55,7 @@ async function build(options) {
   for (const name of names) bundled.add(name);
   for (const file of Object.keys(built.metafile.outputs)) written.add(basename(file));
   for (const file of Object.keys(built.metafile.inputs))
-    if (/^(src|machines)\//.test(file)) sources.add(file);
+    if (/^(src|machines|examples)\//.test(file)) sources.add(file);
   return { ...built, licences: () => licences(new Set(names)) };
 }
 
@@ -84,12 +86,12 @@ for (const { types, default: file } of Object.values(exports)) {
     modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
 }
 
-/** The executable does not contain what it loads with `import()`, except the node. That is a package, or it becomes a module. */
+/** The executable does not contain what it loads with `import()`, except the node and its solutions. The rest is a package, or becomes a module. */
 const onDemand = {
   name: 'on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
-      if (kind !== 'dynamic-import' || path === './node.ts') return undefined;
+      if (kind !== 'dynamic-import' || /\/(node|solutions)\.ts$/.test(path)) return undefined;
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)

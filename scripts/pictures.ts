@@ -26,22 +26,17 @@ const VIOLATION =
 const OVERTAKEN =
   '-w broadcast --bin test/testing/processes/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
 const MAX_SEEDS = 50;
-/** For each page of docs/learn: the naive node in test/testing/workloads/nodes, its variant, a part of the caption, options. */
+/** For each naive chart of docs/learn: a part of the caption of its violation, and options. */
 const LESSONS = {
-  echo: ['echo.mjs', 'constant', 'A client sent', ''],
-  'unique-ids': ['ids.mjs', 'count', 'twice', ''],
-  broadcast: ['set.mjs', 'send-once', 'lacks', '--nemesis partition --nemesis-interval 1'],
-  'g-set': ['set.py', 'no-cas', 'lacks', '--latency 5'],
-  'g-counter': ['counter.mjs', 'one-total', 'ends at', ''],
-  'pn-counter': ['counter.mjs', 'one-entry-each', 'ends at', ''],
-  kafka: ['kafka.mjs', 'local', 'two messages', ''],
-  'txn-list-append': ['txn.mjs', 'snapshot', '(G2)', '--rate max --concurrency 4n --max-txn-length 2'],
-  'txn-rw-register': [
-    'txn.mjs',
-    'interleaved',
-    '(G1c)',
-    '--rate max --concurrency 2n --max-txn-length 3 --time-limit 10',
-  ],
+  echo: ['A client sent', ''],
+  'unique-ids': ['twice', ''],
+  broadcast: ['lacks', '--nemesis partition --nemesis-interval 1'],
+  'g-set': ['lacks', '--latency 20'],
+  'g-counter': ['ends at', '--latency 20'],
+  'pn-counter': ['ends at', ''],
+  kafka: ['two messages', ''],
+  'txn-list-append': ['(G2)', '--latency 30 --max-txn-length 2 --max-writes-per-key 1 --time-limit 10'],
+  'txn-rw-register': ['(G1b)', '--latency 20 --latency-dist uniform --max-txn-length 2'],
 };
 
 const executable = findBrowser();
@@ -66,10 +61,10 @@ try {
 }
 
 async function shootLessons(): Promise<void> {
-  for (const [workload, [file, variant, hasText = '', options]] of Object.entries(LESSONS)) {
-    const usual = `-w ${workload} --nodes n1,n2,n3 --rate 100 --time-limit 3 --settle-time 1 --seed 1`;
-    const own = `${usual} --bin test/testing/workloads/nodes/${file} ${options}`.trim();
-    const page = await open(reportOf(`${own} -- ${variant}`), 600, 2);
+  for (const [workload, [hasText = '', options]] of Object.entries(LESSONS)) {
+    const usual = '--nodes n1,n2,n3 --rate 100 --time-limit 3 --settle-time 1 --seed 1';
+    const own = `${usual} --protocol examples/protocols/naive/${workload}.ts ${options}`.trim();
+    const page = await open(reportOf(own), 600, 2);
     await page.addStyleTag({ content: 'body { background: none; } .violation details { display: none; }' });
     const found = page.locator('.violation', { hasText }).first();
     await found.screenshot({ path: `docs/learn/${workload}.png`, omitBackground: true });

@@ -1,95 +1,92 @@
-import { eventually, type ProtocolInput, protocol, type SendEvent } from 'actorum/testing';
-import { assertEvent, assign, emit, enqueueActions, setup } from 'xstate';
+import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { assign, enqueueActions, setup } from 'xstate';
 
 /**
- * Reliable broadcast: a node repeats each message of its clients until every peer has acknowledged it. With BUG=1, it
- * sends each message only once.
+ * Reliable broadcast over a star, whose hub is the first node. Every 100 ms, a node sends each neighbor one batch with
+ * all messages that this neighbor has not acknowledged. So one timer does both the batching and the retries.
  */
-const RETRIES = !process.env.BUG;
 
-type Context = { peers: string[]; messages: number[]; unacknowledged: { dest: string; message: number }[] };
-type Event = { src: string; msg_id?: number } & (
-  | { type: 'read' }
-  | { type: 'broadcast'; message: number }
-  | { type: 'gossip'; message: number }
-  | { type: 'ack'; message: number }
-);
+type Link = { neighbor: string; unacknowledged: number[] };
+type Context = { messages: number[]; links: Link[] };
+type Message = { type: 'gossip'; messages: number[] } | { type: 'gossip_ok'; messages: number[] };
 
-function reply({ src, msg_id }: Event, body: SendEvent['body']): SendEvent {
-  return { type: 'send', dest: src, body: { ...body, in_reply_to: msg_id } };
+function without(messages: number[], others: number[]): number[] {
+  return messages.filter((message) => !others.includes(message));
 }
 
-function messageIn(event: Event): number {
-  assertEvent(event, ['broadcast', 'gossip', 'ack']);
-  return event.message;
+/** Keeps the messages that are new, and queues them for all neighbors except their sender. */
+function learn({ messages, links }: Context, received: number[], src: string): Context {
+  const fresh = without(received, messages);
+  return {
+    messages: [...messages, ...fresh],
+    links: links.map((link) =>
+      link.neighbor === src ? link : { ...link, unacknowledged: [...link.unacknowledged, ...fresh] },
+    ),
+  };
+}
+
+function dequeue(links: Link[], acknowledged: number[], src: string): Link[] {
+  return links.map((link) =>
+    link.neighbor === src ? { ...link, unacknowledged: without(link.unacknowledged, acknowledged) } : link,
+  );
 }
 
 const node = setup({
-  types: {
-    context: {} as Context,
-    input: {} as ProtocolInput<Context>,
-    emitted: {} as SendEvent,
-    events: {} as Event,
-  },
+  types: nodeTypes<'broadcast', Context, Message>(),
   guards: {
-    isWaiting: ({ context }) => context.unacknowledged.length > 0,
-    allAcknowledged: ({ context }) => context.unacknowledged.length === 0,
+    hasUnacknowledged: ({ context }) => context.links.some((link) => link.unacknowledged.length > 0),
   },
   actions: {
-    keep: assign({ messages: ({ context, event }) => [...new Set([...context.messages, messageIn(event)])] }),
-    spread: enqueueActions(({ context, event, enqueue }) => {
-      const message = messageIn(event);
-      for (const dest of context.peers)
-        enqueue.emit({ type: 'send', dest, body: { type: 'gossip', message } });
-      const sent = context.peers.map((dest) => ({ dest, message }));
-      if (RETRIES) enqueue.assign({ unacknowledged: [...context.unacknowledged, ...sent] });
+    sendBatches: enqueueActions(({ context, enqueue }) => {
+      for (const { neighbor, unacknowledged } of context.links)
+        if (unacknowledged.length > 0) enqueue(send(neighbor, { type: 'gossip', messages: unacknowledged }));
     }),
-    resend: enqueueActions(({ context, enqueue }) => {
-      for (const { dest, message } of context.unacknowledged)
-        enqueue.emit({ type: 'send', dest, body: { type: 'gossip', message } });
-    }),
-    noteAck: assign({
-      unacknowledged: ({ context, event }) =>
-        context.unacknowledged.filter(
-          ({ dest, message }) => dest !== event.src || message !== messageIn(event),
-        ),
-    }),
-    acknowledge: emit(({ event }) => reply(event, { type: 'ack', message: messageIn(event) })),
-    confirm: emit(({ event }) => reply(event, { type: 'broadcast_ok' })),
-    answerRead: emit(({ context, event }) => reply(event, { type: 'read_ok', messages: context.messages })),
   },
 }).createMachine({
   id: 'broadcast',
-  context: ({ input }) => ({
-    peers: input.nodes.filter((name) => name !== input.id),
-    messages: [],
-    unacknowledged: [],
-    ...input.stored,
-  }),
+  context: ({ input: { id, nodes, stored } }) => {
+    const neighbors = id === nodes[0] ? nodes.slice(1) : nodes.slice(0, 1);
+    return {
+      messages: [],
+      links: neighbors.map((neighbor) => ({ neighbor, unacknowledged: [] })),
+      ...stored,
+    };
+  },
   on: {
-    broadcast: { actions: ['keep', 'spread', 'confirm'] },
-    gossip: { actions: ['keep', 'acknowledge'] },
-    ack: { actions: 'noteAck' },
-    read: { actions: 'answerRead' },
+    broadcast: {
+      actions: [
+        assign(({ context, event }) => learn(context, [event.message], event.src)),
+        reply({ type: 'broadcast_ok' }),
+      ],
+    },
+    read: { actions: reply(({ context }) => ({ type: 'read_ok', messages: context.messages })) },
+    gossip: {
+      actions: [
+        assign(({ context, event }) => learn(context, event.messages, event.src)),
+        reply(({ event }) => ({ type: 'gossip_ok', messages: event.messages })),
+      ],
+    },
+    gossip_ok: {
+      actions: assign({ links: ({ context, event }) => dequeue(context.links, event.messages, event.src) }),
+    },
   },
   initial: 'idle',
   states: {
-    idle: { always: { guard: 'isWaiting', target: 'retrying' } },
-    retrying: {
-      always: { guard: 'allAcknowledged', target: 'idle' },
-      after: { 500: { target: 'retrying', reenter: true, actions: 'resend' } },
-    },
+    idle: { always: { guard: 'hasUnacknowledged', target: 'batching' } },
+    batching: { after: { 100: { target: 'idle', actions: 'sendBatches' } } },
   },
 });
 
 export default protocol({
   node,
   workload: 'broadcast',
-  durable: ['messages', 'unacknowledged'],
-  requests: [['n1', { type: 'broadcast', message: 7 }]],
+  durable: ['messages', 'links'],
+  requests: [['n2', { type: 'broadcast', message: 7 }]],
   properties: [
-    eventually('every node has a message', (nodes) =>
-      Object.values(nodes).every(({ context }) => context.messages.length > 0),
-    ),
+    eventuallyAlways('every node has every message', (nodes) => {
+      const lists = Object.values(nodes).map(({ context }) => context.messages);
+      const all = new Set(lists.flat());
+      return lists.every((messages) => messages.length === all.size);
+    }),
   ],
 });

@@ -1,4 +1,3 @@
-import type { Json } from '../json.ts';
 import type { LwwEntry } from '../register/lww-entry.ts';
 import type { Versions } from '../register/versions.ts';
 
@@ -8,6 +7,4 @@ import type { Versions } from '../register/versions.ts';
  */
 export type Item =
   | { readonly kind: 'lww'; readonly name: string; readonly entry: LwwEntry }
-  | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions }
-  /** A part of a set or a counter instead. The handler of the workload names it and merges it. */
-  | { readonly kind: 'crdt'; readonly name: string; readonly value: Json };
+  | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions };

@@ -98,8 +98,6 @@ export function outcomeFields(outcome: ClientOutcome): Body {
       return { type: 'write_ok' };
     case 'cas_ok':
       return { type: 'cas_ok' };
-    case 'call_ok':
-      return { ...outcome.body };
     case 'send_ok':
       return {
         type: outcome.type,

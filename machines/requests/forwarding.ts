@@ -129,7 +129,6 @@ function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome 
 /** About how many bytes an outcome takes in a message. Only values and actors can be long. */
 function outcomeBytes(outcome: LeaderOutcome): number {
   if (outcome.type === 'txn_ok') return 100 + outcome.result.length;
-  if (outcome.type === 'call_ok') return 100 + lengthOf(outcome.body);
   if (outcome.type === 'send_ok') return 100 + outcome.view.length + outcome.emitted.length;
   if (outcome.type === 'read_actor_ok') return 100 + (outcome.view?.length ?? 0);
   return 100 + (outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0);

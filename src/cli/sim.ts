@@ -8,14 +8,14 @@ import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { guessNote, loadScenario } from '../testing/scenario/load.ts';
-import { checkReceivers, countNodes } from '../testing/scenario/protocol.ts';
+import { checkReceivers } from '../testing/scenario/protocol.ts';
 import type { Scenario } from '../testing/scenario/scenario.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
-import { checkNames, linkOf, optionsFor } from '../testing/simulator/read-options.ts';
+import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/simulator/read-options.ts';
 import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
   MODULE_RUNS,
@@ -55,8 +55,7 @@ export async function simCommand(args: readonly string[], openPool = processPool
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) {
     const protocol = await registerProtocol(given.protocol);
-    const { workload, network, failures } = protocol;
-    given.fixed.protocol = { file: given.protocol, workload, network, failures, nodes: countNodes(protocol) };
+    given.fixed.protocol = { file: given.protocol, ...summarizeProtocol(protocol) };
     given.fixed.settings = given.settings;
     if (protocol.workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
   }
@@ -157,7 +156,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
   if (unseen?.length)
     print(
-      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether ${given.protocol ? 'the protocol is missing a request' : 'the scenario is missing an event'}.`,
+      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether ${given.fixed.protocol ? 'the protocol is missing a request' : 'the scenario is missing an event'}.`,
     );
   for (const [mode, { acknowledged, lost }] of writes) {
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;

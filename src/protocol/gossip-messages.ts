@@ -11,7 +11,6 @@ import { type Fields, isCount, isFields, isListOf, isStorable } from './values.t
 /** Whether a value is an item (machines/conflict-store/items.ts). */
 export function isItem(value: unknown): boolean {
   if (!isFields(value) || typeof value.name !== 'string') return false;
-  if (value.kind === 'crdt') return isStorable(value.value);
   if (value.kind === 'lww') return isEntry(value.entry);
   return value.kind === 'vv' && isOrdered(value.versions, ({ actor }) => actor, isSlot);
 }

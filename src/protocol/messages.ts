@@ -15,6 +15,7 @@ import {
 } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';
+import { LESSON_REQUESTS } from './lesson-requests.ts';
 import {
   type Fields,
   inBrief,
@@ -294,31 +295,20 @@ export function keyValueProtocol(workload: Workload): Protocol {
   return { workload, operations: workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS };
 }
 
-/** The types of requests that the handlers take (`src/maelstrom/handlers/`). A test compares the two. */
-const HANDLER_REQUESTS: { readonly [W in Workload]?: readonly string[] } = {
-  'unique-ids': ['generate'],
-  broadcast: ['topology', 'broadcast', 'read'],
-  'g-set': ['add', 'read'],
-  'g-counter': ['add', 'read'],
-  'pn-counter': ['add', 'read'],
-  kafka: ['send', 'poll', 'commit_offsets', 'list_committed_offsets'],
-  'txn-list-append': ['txn'],
-  'txn-rw-register': ['txn'],
-  'txn-read-committed': ['txn'],
-};
-
 /** The workloads that take a type of request. */
-export function workloadsTaking(type: string): Workload[] {
+function workloadsTaking(type: string): Workload[] {
   return WORKLOADS.filter((workload) => {
     if (ADMIN_OPERATIONS.has(type)) return hasLog(workload);
     if (workload.endsWith('-kv')) return keyValueProtocol(workload).operations.has(type);
-    return HANDLER_REQUESTS[workload]?.includes(type);
+    return Object.hasOwn(LESSON_REQUESTS[workload] ?? {}, type);
   });
 }
 
 /** The text of error 10. If another workload takes the request, the text names it. */
 export function unknownType(type: string, { workload, operations }: Protocol): string {
-  const known = ['init', 'echo', ...operations.keys()].join(', ');
+  const known = [
+    ...new Set(['init', 'echo', ...operations.keys(), ...Object.keys(LESSON_REQUESTS[workload] ?? {})]),
+  ].join(', ');
   const text = `unknown type ${quoted(type)}; with --workload ${workload} this node accepts ${known}`;
   const others = workloadsTaking(type).filter((other) => other !== workload);
   if (others.length === 0) return text;

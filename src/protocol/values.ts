@@ -63,11 +63,6 @@ export function isStorable(value: unknown): value is Json {
   return value !== undefined && faultWithin(value, MAX_LEVELS) === null;
 }
 
-/** Whether a value is the body of a request or a reply, with a few levels around its storable values. */
-export function isBody(value: unknown): value is Fields & { readonly type: string } {
-  return isFields(value) && typeof value.type === 'string' && faultWithin(value, MAX_LEVELS + 8) === null;
-}
-
 function faultWithin(value: unknown, levels: number): string | null {
   if (typeof value === 'number') {
     return Number.isFinite(value) ? null : 'a number beyond 1.8e308';

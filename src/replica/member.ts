@@ -3,8 +3,6 @@ import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClusterIdentity, hashMembers } from './cluster-identity.ts';
 import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
-import { HandlerReplica } from './gossip/handler-replica.ts';
-import type { LeaderlessReplica } from './gossip/leaderless-replica.ts';
 import { strangerNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
@@ -14,7 +12,7 @@ import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Stream
  * id on incoming ones. Client requests come from `Node` (under Maelstrom) or from the HTTP routes of `actorum serve`.
  */
 export class Member implements NodeCore {
-  readonly replica: RaftReplica | LeaderlessReplica;
+  readonly replica: RaftReplica | ConflictStoreReplica;
   readonly #identity: ClusterIdentity;
   readonly #streams: Streams;
   /** The last node from another cluster that we warned about. Used to avoid repeating the warning. */
@@ -101,9 +99,6 @@ function createReplica(
   options: ReplicaOptions,
   streams: Streams,
 ) {
-  const { workload, handler } = options;
-  if (workload === 'lww-kv') return new ConflictStoreReplica(id, ids, ports, options, streams);
-  if (handler === undefined || handler.replication === 'log')
-    return new RaftReplica(id, ids, ports, options, streams);
-  return new HandlerReplica(id, ids, ports, { ...options, handler }, streams);
+  if (options.workload === 'lww-kv') return new ConflictStoreReplica(id, ids, ports, options, streams);
+  return new RaftReplica(id, ids, ports, options, streams);
 }

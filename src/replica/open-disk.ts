@@ -1,4 +1,4 @@
-import { hasHandler, type Workload } from '../../machines/workloads.ts';
+import { isKeyValue, type Workload } from '../../machines/workloads.ts';
 import { monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
@@ -117,7 +117,7 @@ export async function directoryStorage(
           disk = result.disk;
           result.disk.pace(timers);
           // Writes keep their order, so the name is durable before any data of the workload.
-          if (hasHandler(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
+          if (!isKeyValue(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
           void scrub(result.disk);
         });
@@ -184,7 +184,7 @@ function contentOf({ term, last, store, counters }: Superblock): string | null {
 /** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
 function checkWorkload(superblock: Superblock, workload: DataKind): void {
   const content = contentOf(superblock);
-  const expected = hasHandler(workload)
+  const expected = !isKeyValue(workload)
     ? `data of ${workload}`
     : workload === 'lww-kv'
       ? CONFLICT_STORE

@@ -12,7 +12,6 @@ import type { Entry } from '../../machines/raft/events.ts';
 import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
-import type { WorkloadHandler } from './handler.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
@@ -44,8 +43,6 @@ export type OpenedDisk = {
 export type ReplicaOptions = {
   /** Determines which request types the node accepts, and which fields its replies contain. */
   readonly workload: Workload;
-  /** The handler of the workload; omitted for the key-value workloads. */
-  readonly handler?: WorkloadHandler | undefined;
   /** Used only by leaderless workloads. */
   readonly store: StoreOptions;
   /**

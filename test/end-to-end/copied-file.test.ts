@@ -35,6 +35,13 @@ describe('actorum.js, copied to an empty folder,', () => {
     expect(JSON.parse(stdout).body.type).toBe('init_ok');
   });
 
+  it('runs our solution of a workload', () => {
+    const generate = '{"src":"c1","dest":"n1","body":{"type":"generate","msg_id":2}}\n';
+    const args = ['actorum.js', '--workload', 'unique-ids'];
+    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, input: INIT + generate });
+    expect(String(stdout)).toContain('generate_ok');
+  });
+
   type Need = [command: string, args: string[], missing: string];
   it.each<Need>([
     ['node --data-dir', ['node', '--data-dir', 'data'], 'lmdb'],

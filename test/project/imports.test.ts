@@ -16,7 +16,7 @@ async function cruiseIn(baseDir: string): Promise<ICruiseResult['summary']> {
       validate: true,
       ruleSet: { forbidden: [...IMPORT_RULES] },
       tsPreCompilationDeps: true,
-      doNotFollow: { path: 'node_modules' },
+      doNotFollow: { path: 'node_modules|^examples/' },
       skipAnalysisNotInRules: true,
     },
     { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'] },

@@ -1,9 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { WORKLOADS } from '../../machines/operations.ts';
-import { HANDLERS } from '../../src/maelstrom/handlers/index.ts';
-import { protocolOf } from '../../src/protocol/calls.ts';
 import { type Decoded, decode } from '../../src/protocol/codec.ts';
-import { keyValueProtocol, workloadsTaking } from '../../src/protocol/messages.ts';
+import { keyValueProtocol } from '../../src/protocol/messages.ts';
 
 const read = (body: string): Decoded => {
   const text = `{"src":"c1","dest":"n1","body":${body}}`;
@@ -99,17 +96,6 @@ describe('requests of the conflict store', () => {
       code: 10,
       text: 'unknown type "vv_read"; with --workload ryw-kv this node accepts init, echo, read, write, cas, ryw_read, members, change_members, transfer_leadership; for vv_read, start it with --workload lww-kv',
     });
-  });
-
-  it('lead to exactly the workloads that take them, as all other requests do', () => {
-    const protocols = WORKLOADS.map((workload) => {
-      const calls = HANDLERS[workload]?.requests;
-      return calls === undefined ? keyValueProtocol(workload) : protocolOf(workload, calls);
-    });
-    for (const type of protocols.flatMap(({ operations }) => [...operations.keys()])) {
-      const taking = protocols.filter(({ operations }) => operations.has(type));
-      expect(workloadsTaking(type), type).toEqual(taking.map(({ workload }) => workload));
-    }
   });
 });
 

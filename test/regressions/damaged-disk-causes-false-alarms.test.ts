@@ -27,11 +27,7 @@ it.each([
   ['ryw-kv', 106117225],
   ['lww-kv', 100911255],
   ['lww-kv', 105709046],
-  ...soakOnly(
-    ['kafka', 104111517] as const,
-    ['txn-rw-register', 101912929] as const,
-    ['lww-kv', 106906129] as const,
-  ),
+  ...soakOnly(['lww-kv', 106906129] as const),
 ] as const)('a run of %s with seed %i passes, although a damaged disk stops a node', (workload, seed) => {
   const { failure, stats } = createRun({ ...drawOptions(seed, workload), ...ORIGINAL[seed] }).run();
   expect(failure).toBeNull();

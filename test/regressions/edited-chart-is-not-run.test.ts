@@ -14,7 +14,15 @@ function actorum(line: string) {
 }
 
 it('a node warns about an edited chart, and the simulator rebuilds it', () => {
-  const sources = ['machines', 'src', 'scripts', 'docs/charts', 'package.json', 'tsconfig.json'];
+  const sources = [
+    'machines',
+    'src',
+    'examples/protocols',
+    'scripts',
+    'docs/charts',
+    'package.json',
+    'tsconfig.json',
+  ];
   for (const path of [...sources, 'dist/actorum.js', 'dist/sources.json'])
     cpSync(path, join(clone, path), { recursive: true });
   symlinkSync(resolve('node_modules'), join(clone, 'node_modules'));

@@ -26,10 +26,8 @@ function expectLateChange(run: LogRun): void {
   expect(members(), 'the members change late in this run').not.toEqual(before);
 }
 
-it.each([
-  ['request', { ...QUIET, nemesis }],
-  ['request under kafka', drawOptions(6211, 'kafka')],
-])('the simulator lists the members after a late %s has changed them', (_, options) => {
+it('the simulator lists the members after a late request has changed them', () => {
+  const options = { ...QUIET, nemesis };
   const run = new LogRun(options, () => {}, null);
   run.advance(options.seconds * 1000 + 3000);
   expectLateChange(run);

@@ -11,7 +11,7 @@ import { advance } from '../../src/util/sliced.ts';
 
 /** Applies one slice of writes to the key `a`, beside 1,000 watches. */
 function applySlice(prefixOf: (user: number) => string) {
-  const state = new ReplicatedState(undefined, undefined, undefined, HISTORY_BYTES);
+  const state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
   const applied = new AppliedState(state, new VolatileDisk(), {
     onCheckpoint() {},
     endTurn() {},

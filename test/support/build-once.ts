@@ -9,6 +9,7 @@ const BUNDLE = 'dist/actorum.js';
 const INGREDIENTS = [
   'machines',
   'src',
+  'examples/protocols',
   'docs/charts',
   'scripts/build.mjs',
   'scripts/pages.mjs',

@@ -124,3 +124,19 @@ export function nodeTypes<
     emitted: SendEvent<Message>;
   };
 }
+
+/**
+ * Returns the `types` for the `setup` of a child machine that keeps its input in its context.
+ *
+ * @typeParam State the other fields of the context
+ * @typeParam Event the events from its parent and its children
+ * @example
+ * setup({ types: childTypes<{ request: Requests['kafka'] }, { attempts: number }>() })
+ */
+export function childTypes<
+  Input extends MachineContext,
+  State extends object = object,
+  Event extends EventObject = AnyEventObject,
+>() {
+  return {} as { context: Input & State; input: Input; events: Event; emitted: SendEvent };
+}

@@ -194,7 +194,6 @@ export class ConflictStoreReplica extends LeaderlessReplica {
   }
 
   protected override mayDrop(item: Item): boolean {
-    if (item.kind === 'crdt') return false;
     if (item.kind === 'lww') return this.#ports.wallMs() / 1000 > item.entry.ts;
     if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
     // Afterwards only the clock shows that these events were deleted.

@@ -32,7 +32,6 @@ export class DeletedWrites {
 
   /** Replaces the deleted writes in a peer's item with new tombstones. Returns the item itself if it has none. */
   filter(item: Item, from: string): Item {
-    if (item.kind === 'crdt') return item;
     const filtered = item.kind === 'lww' ? this.#filterEntry(item, from) : this.#filterVersions(item);
     if (filtered !== item)
       this.#report(`${from} had values that were deleted earlier, and they stay deleted`, item);

@@ -256,11 +256,8 @@ export class Gossip {
       peer.actor.inbox.next({ type: 'round.requested' });
   }
 
-  /**
-   * Stores a changed item.
-   * @returns true if the item has a change from this node that is not pushed yet; false if it only came from a peer
-   */
-  keep(item: Item): boolean {
+  /** Stores a changed item. */
+  keep(item: Item): void {
     const id = buildItemId(item);
     const text = serializeItem(item);
     this.items.set(id, text);
@@ -269,8 +266,7 @@ export class Gossip {
     this.#scheduleSweep();
     // If a merge changes an item that is already queued for pushing, push the merged version.
     const isOwn = !this.#isMerging || this.#changed.has(id);
-    if (isOwn && item.kind !== 'crdt' && this.#peers.size > 0) this.#changed.set(id, item);
-    return isOwn;
+    if (isOwn && this.#peers.size > 0) this.#changed.set(id, item);
   }
 
   /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
@@ -299,13 +295,6 @@ export class Gossip {
       for (const items of chunks) peer.actor.inbox.next({ type: 'items.changed', items });
     }
     this.#issued = null;
-  }
-
-  /** Sends CRDT items to one peer, even if this node has not heard from that peer yet. */
-  push(to: string, ids: readonly string[]): void {
-    const found = ids.map((id) => [id, readItem(id, this.items.text(id) as string)] as const);
-    const peer = this.#peers.get(to) as Peer;
-    for (const items of this.#chunks(found)) this.#send(peer, { type: 'gossip.push', items });
   }
 
   #chunks(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
@@ -341,10 +330,7 @@ export class Gossip {
     }
     if (taken || isNewIncarnation) peer.heardMs = this.#host.nowMs();
     if (needsHello) this.#greet(peer);
-    // Merge CRDT items even from stale messages. Rejecting stale messages only matters for tombstone collection, and
-    // CRDTs have no tombstones.
-    const isCrdt = message.type === 'gossip.push' && message.items[0]?.kind === 'crdt';
-    if (taken || isCrdt) this.#take(peer, message);
+    if (taken) this.#take(peer, message);
     else this.passedOver += 1;
     if (taken) this.#hurry(peer);
   }

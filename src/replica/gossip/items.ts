@@ -12,17 +12,14 @@ import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
  *
  * - last-writer-wins: `[ts,value,event]` or `[ts,value]`, or `[ts]` for a deletion
  * - version vectors: one `[actor,count,value,vector]` per writer, or `[actor,count]` if its version was replaced
- * - CRDT: the value itself
  */
 export function serializeItem(item: Item): string {
-  if (item.kind === 'crdt') return canonical(item.value);
   return item.kind === 'lww' ? serializeEntry(item.entry) : serializeVersions(item.versions);
 }
 
 /** Parses an item from its id and the text that `serializeItem` produced. */
 export function readItem(id: string, text: string): Item {
   const name = parseName(id);
-  if (parseKind(id) === 'crdt') return { kind: 'crdt', name, value: JSON.parse(text) as Json };
   if (parseKind(id) === 'lww') return { kind: 'lww', name, entry: readEntry(text) };
   return { kind: 'vv', name, versions: readVersions(text) };
 }
@@ -32,7 +29,7 @@ export function buildItemId({ kind, name }: Item): string {
 }
 
 function parseKind(id: string): Item['kind'] {
-  return id.startsWith('l') ? 'lww' : id.startsWith('v') ? 'vv' : 'crdt';
+  return id.startsWith('l') ? 'lww' : 'vv';
 }
 
 function parseName(id: string): string {
@@ -155,6 +152,5 @@ export function isTombstoneText(id: string, text: string): boolean {
 
 /** Reports whether the item is a tombstone, that is, a marker for a deleted key. */
 export function isTombstone(item: Item): boolean {
-  if (item.kind === 'crdt') return false;
   return item.kind === 'lww' ? item.entry.deleted : read(item.versions).length === 0;
 }

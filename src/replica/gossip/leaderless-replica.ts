@@ -57,14 +57,12 @@ export abstract class LeaderlessReplica implements Replica {
   /** The metadata that survives restarts (node id, epoch, timestamps), as of start-up. This copy is never updated. */
   protected readonly counters: StoreCounters;
 
-  /** @param intervalMs the interval between anti-entropy rounds with each peer */
   constructor(
     id: string,
     cluster: readonly string[],
     ports: Ports,
     options: ReplicaOptions,
     { steps, notices }: Streams,
-    intervalMs = options.store.gossipIntervalMs,
   ) {
     const { incarnationId, gossipIntervalMs, tombstoneGraceMs, restored, isServed = false } = options.store;
     this.isAlone = cluster.length === 1 && !isServed;
@@ -83,7 +81,7 @@ export abstract class LeaderlessReplica implements Replica {
       {
         id,
         startDelayMs: isServed ? 0 : START_DELAY_MS,
-        intervalMs,
+        intervalMs: gossipIntervalMs,
         replyTimeoutMs: Math.max(
           REPLY_TIMEOUT_INTERVALS * gossipIntervalMs,
           isServed ? MIN_REPLY_TIMEOUT_MS : 0,

@@ -116,7 +116,6 @@ export class RaftReplica {
     this.state = new ReplicatedState(
       steps,
       membershipOf(this.#input.voters),
-      options.handler,
       options.historyBytes,
       options.heapBytes,
     );

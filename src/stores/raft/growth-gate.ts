@@ -15,7 +15,7 @@ const MIN_STEP_BYTES = 64 * 1024;
 const POLL_MS = 5;
 const MAX_WAIT_MS = 5000;
 
-const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas', 'call']);
+const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas']);
 
 export type MemberDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {

@@ -6,7 +6,6 @@ import { entryAt, isEvicted, type Log, lastIndex, termAt } from '../../../machin
 import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import type { WorkloadHandler } from '../../replica/handler.ts';
 import { inWords } from '../../util/usage.ts';
 import { Reference } from './reference.ts';
 
@@ -54,8 +53,8 @@ export class Invariants {
   longestLog = 0;
 
   /** @param founders the members before the first entry */
-  constructor(founders: Membership | null = null, handler?: WorkloadHandler) {
-    this.reference = new Reference(founders, handler);
+  constructor(founders: Membership | null = null) {
+    this.reference = new Reference(founders);
   }
 
   get committedCount(): number {

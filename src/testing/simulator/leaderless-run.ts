@@ -98,25 +98,3 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
     });
   }
 }
-
-/** A run of a leaderless handler. The checker of its workload checks the answers. */
-export class HandlerRun extends LeaderlessRun<object> {
-  /** The checker of echo requires an answer to every request, so its clients wait for `init`, as in Maelstrom. */
-  protected override *beforeClients(): Phase {
-    if (this.options.workload !== 'echo') return;
-    yield until(this.options.seconds * 1000, () => this.survivors.every(({ node }) => node !== null));
-  }
-
-  protected override *recover(): Phase {
-    yield* this.converge();
-    yield* this.readEverything();
-  }
-
-  protected override stats() {
-    return { invariantChecks: 0 };
-  }
-
-  protected override figures() {
-    return [];
-  }
-}

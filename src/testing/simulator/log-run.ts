@@ -3,7 +3,6 @@ import { invariant } from '../../../machines/assert.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { membershipOf, membersOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import { HANDLERS } from '../../maelstrom/handlers/index.ts';
 import { hashState } from '../../replica/raft/state-hash.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -66,7 +65,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     actors?: OwnActors,
   ) {
     super(options, observe, records, actors);
-    this.invariants = new Invariants(membershipOf(simulatedNodes(options)), HANDLERS[options.workload]);
+    this.invariants = new Invariants(membershipOf(simulatedNodes(options)));
     this.#availability = new Availability({
       schedule: this.schedule,
       links: this.network.links,
@@ -133,8 +132,6 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     yield until(healedMs + RECOVERY_LIMIT_MS, isUp);
     if (someFault(this.options.nemesis, ({ needsSpares }) => needsSpares))
       yield until(healedMs + MEMBERSHIP_SETTLES_MS);
-    // The final calls of such a workload must see every acknowledged write, so they follow the last request.
-    if (this.workload.settles) yield until(Math.max(this.schedule.nowMs, healedMs + CLIENT_TIMEOUT_MS));
     const startedMs = this.schedule.nowMs;
     const members = this.#members();
     const silent = new Set(members.map(({ name }) => name));

@@ -52,7 +52,7 @@ export type SimulationOptions = {
   readonly trailingEntries: number;
   /** How long a read waits for its follower to catch up before the leader serves it. */
   readonly rywWaitMs: number;
-  /** These three are only for workloads without a log. */
+  /** These three are only for lww-kv. */
   readonly mode: Mode;
   readonly gossipIntervalMs: number;
   readonly tombstoneGraceMs: number;
@@ -73,7 +73,8 @@ export type SimulationOptions = {
 
 /** The module of `--protocol`, with its workload and its default number of nodes. */
 export type SimulatedProtocol = Assumptions & {
-  readonly file: string;
+  /** Absent for our solution of the workload. */
+  readonly file?: string;
   readonly workload: Workload | null;
   readonly nodes: number;
 };
@@ -162,8 +163,8 @@ export const NUMBERS: { readonly [name: string]: NumberOption } = {
     min: 1,
     max: 60_000,
     whole: true,
-    help: 'as in "actorum node" (workloads with gossip)',
-    only: ['lww-kv', 'broadcast', 'g-set', 'g-counter', 'pn-counter'],
+    help: 'as in "actorum node" (lww-kv)',
+    only: ['lww-kv'],
   },
   'tombstone-grace-ms': {
     field: 'tombstoneGraceMs',
@@ -298,7 +299,7 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
     topology: settings?.topology,
     'consistency-models': settings?.consistencyModels?.join(),
     workload:
-      (options.actors ?? protocol) === undefined ? unless(workload, drawOptions(seed).workload) : null,
+      (options.actors ?? protocol?.file) === undefined ? unless(workload, drawOptions(seed).workload) : null,
     mode: unless(mode, drawn.mode),
     seed,
     ...Object.fromEntries(

@@ -1,7 +1,10 @@
 import { MODES } from '../../../machines/conflict-store/operations.ts';
-import { hasLog, WORKLOADS } from '../../../machines/operations.ts';
+import { hasLog, isKeyValue, WORKLOADS } from '../../../machines/workloads.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
 import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
+import { countNodes } from '../scenario/protocol.ts';
 import { readMoves } from './moves.ts';
 import {
   drawOptions,
@@ -11,6 +14,7 @@ import {
   MAX_CLIENTS,
   NUMBERS,
   readCrashPoint,
+  type SimulatedProtocol,
   type SimulationOptions,
   simulatedNodes,
   spareNodes,
@@ -56,6 +60,8 @@ export function readFixed(given: Given): Fixed {
   const [workload, actors] = ['workload', 'actors'].map(textOf);
   if (actors !== undefined) Object.assign(fixed, { actors, workload: 'ryw-kv' });
   if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
+  if (fixed.workload !== undefined && !isKeyValue(fixed.workload))
+    fixed.protocol = summarizeProtocol(SOLUTIONS[fixed.workload]);
   for (const [name, { field, only, ...range }] of [...Object.entries(NUMBERS), ...NODES]) {
     const text = textOf(name);
     if (text === undefined) continue;
@@ -92,6 +98,12 @@ export function readFixed(given: Given): Fixed {
     );
   }
   return fixed;
+}
+
+/** The parts of a protocol from which a seed draws its options. */
+export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
+  const { workload, network, failures } = protocol;
+  return { workload, network, failures, nodes: countNodes(protocol) };
 }
 
 function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {
@@ -152,7 +164,7 @@ export function checkNames(options: SimulationOptions): void {
 
 /** The part after `#` of the link that replays this run; null if the page cannot replay it. */
 export function linkOf(options: SimulationOptions): string | null {
-  if ((options.actors ?? options.protocol) !== undefined) return null;
+  if ((options.actors ?? options.protocol?.file) !== undefined) return null;
   return givenOf(options)
     .map(([name, text]) => `${name}=${text}`)
     .join('&');

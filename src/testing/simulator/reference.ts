@@ -4,9 +4,7 @@ import type { Transaction } from '../../../machines/keys/transactions.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import { handlerActors, type WorkloadHandler } from '../../replica/handler.ts';
 import { nameOfKey } from '../../replica/raft/keys/key-registers.ts';
-import { decodeRegister, type RegisterItem } from '../../replica/register-type.ts';
 import { Digest } from './digest.ts';
 
 /** A write to the register `name`, or with the value undefined its deletion. */
@@ -23,19 +21,14 @@ export type ReferenceChange = {
 export class Reference {
   readonly #entries: Entry[] = [];
   readonly #state: ReferenceState;
-  readonly #handler: WorkloadHandler | undefined;
   /** The digest of the state after each entry; the first is that of the empty state. */
   readonly #digests: bigint[] = [0n];
 
   readonly #memberships: MembershipAt[];
 
-  /**
-   * @param founders the members before the first entry; null if memberships are not checked
-   * @param handler applies calls. It is the node's own code, so only the checker of the history checks its answers
-   */
-  constructor(founders: Membership | null = null, handler?: WorkloadHandler) {
-    this.#handler = handler;
-    this.#state = new ReferenceState(handler);
+  /** @param founders the members before the first entry; null if memberships are not checked */
+  constructor(founders: Membership | null = null) {
+    this.#state = new ReferenceState();
     this.#memberships = founders === null ? [] : [{ index: 0, membership: founders }];
   }
 
@@ -98,14 +91,14 @@ export class Reference {
   /** Lists all changes of the committed log, in order. */
   listChanges(): readonly ReferenceChange[] {
     const changes: ReferenceChange[] = [];
-    const state = new ReferenceState(this.#handler);
+    const state = new ReferenceState();
     state.onChange = (change) => changes.push(change);
     for (const entry of this.#entries) state.apply(entry);
     return changes;
   }
 
   #valuesAt(index: number): ReadonlyMap<string, Json> {
-    const state = new ReferenceState(this.#handler);
+    const state = new ReferenceState();
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
     return state.values;
   }
@@ -115,7 +108,7 @@ type NodeRequests = { incarnation: number; floor: number; readonly applied: Set<
 
 class ReferenceState {
   /** The index of the latest write to each key, and its value. */
-  readonly values = new Map<string, RegisterItem>();
+  readonly values = new Map<string, readonly [written: number, value: Json]>();
   /** The names (`idempotencyKey`) of the changes that were applied. */
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
@@ -127,22 +120,10 @@ class ReferenceState {
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
-  readonly #calls: ReturnType<typeof handlerActors>;
-
-  constructor(handler: WorkloadHandler | undefined) {
-    this.#calls = handlerActors(handler, {
-      get: (name) => {
-        const item = this.values.get(name);
-        return item && decodeRegister(item);
-      },
-      set: (name, stored) => this.#put(name, stored?.value),
-    });
-  }
 
   apply({ op, origin, number }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
-    if (op.type === 'call') return void this.#calls.perform(op, this.#index);
     if (op.type === 'txn') return this.#transact(op);
     if (op.type === 'lease' || op.type === 'renew_leases') return this.#changeLeases(op);
     // The checkers of their workloads check all other actors.

@@ -1,4 +1,4 @@
-import { hasLog } from '../../../machines/workloads.ts';
+import { isKeyValue } from '../../../machines/workloads.ts';
 import type { Diagnosis } from '../../trace/format.ts';
 import { counted, formatMs, formatNumber, formatPairs, formatSeconds } from '../../util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
@@ -24,7 +24,7 @@ function isScripted({ protocol }: SimulationOptions): boolean {
 }
 
 function hasKeys({ workload, actors }: SimulationOptions): boolean {
-  return actors === undefined && (hasLog(workload) || workload === 'lww-kv');
+  return actors === undefined && isKeyValue(workload);
 }
 
 /** Describes what happened in a run, with one line for each subject. */

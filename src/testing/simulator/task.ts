@@ -1,5 +1,6 @@
-import { hasLog } from '../../../machines/operations.ts';
+import { hasLog, isKeyValue } from '../../../machines/workloads.ts';
 import { withoutConsole } from '../../host/virtual-globals.ts';
+import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { stepWithStockXState } from '../../runtime/step.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted } from '../../util/format.ts';
@@ -8,9 +9,9 @@ import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import type { Successes } from '../workloads/maelstrom.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
-import { HandlerRun } from './leaderless-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
+import { ProtocolRun } from './protocol-run.ts';
 import { linesAbout, sourceOf, type Wanted } from './report.ts';
 import type { RunResult, SimulatedRun } from './run.ts';
 
@@ -72,8 +73,9 @@ export function createRun(
 ): SimulatedRun<object> {
   const create = MODULE_RUNS.get(options.actors ?? options.protocol?.file);
   if (create !== undefined) return create(options, observe, records);
-  if (hasLog(options.workload)) return new LogRun(options, observe, records);
-  return new (options.workload === 'lww-kv' ? ConflictStoreRun : HandlerRun)(options, observe, records);
+  const { workload } = options;
+  if (!isKeyValue(workload)) return new ProtocolRun(SOLUTIONS[workload], options, observe, records);
+  return new (hasLog(workload) ? LogRun : ConflictStoreRun)(options, observe, records);
 }
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */

@@ -1,16 +1,11 @@
-import { broadcastTests } from './broadcast.model.ts';
-import { counterTests } from './counter.model.ts';
 import { durableActorTests } from './durable-actor.model.ts';
 import { executorTests } from './executor.model.ts';
-import { gSetTests } from './g-set.model.ts';
 import { gossipTests } from './gossip.model.ts';
-import { kafkaLogTests } from './kafka-log.model.ts';
 import { leaseTests } from './lease.model.ts';
 import { lwwTests } from './lww.model.ts';
 import { maelstromIoTests } from './maelstrom-io.model.ts';
 import { ownershipTests } from './ownership.model.ts';
 import { raftTests } from './raft.model.ts';
-import { readCommittedTests } from './read-committed.model.ts';
 import { registerTests } from './register.model.ts';
 import { requestTests } from './request.model.ts';
 import { rywReadTests } from './ryw-read.model.ts';
@@ -18,8 +13,6 @@ import { sessionTests } from './session.model.ts';
 import { siblingsTests } from './siblings.model.ts';
 import type { ChartTests } from './subject.ts';
 import { tombstoneTests } from './tombstone.model.ts';
-import { transactionTests } from './transaction.model.ts';
-import { uniqueIdsTests } from './unique-ids.model.ts';
 
 /** The tests of every chart in the catalogue, each in its own file. */
 export const MODELS: readonly ChartTests[] = [
@@ -34,16 +27,9 @@ export const MODELS: readonly ChartTests[] = [
   rywReadTests,
   gossipTests,
   tombstoneTests,
-  broadcastTests,
-  counterTests,
-  gSetTests,
-  kafkaLogTests,
-  transactionTests,
   durableActorTests,
   executorTests,
   ownershipTests,
-  readCommittedTests,
-  uniqueIdsTests,
 ];
 
 /** Charts of the catalogue without a model, each with the reason. */

@@ -30,7 +30,6 @@ const test = (line: string) => runCommand(testCommand, `--protocol ${line}`.spli
 const ending = (status: number, text: string) => ({ status, stdout: expect.stringContaining(text) });
 
 describe.each([
-  ['broadcast', 'never gets gossip', 'did not reach every node'],
   ['two-phase-commit', 'votes=["n2","n2"]', '"no node commits while another aborts" does not hold'],
   ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE'],
 ])('the example %s', (name, step, failure) => {
@@ -45,17 +44,14 @@ describe.each([
     expect(await check(`${buggy} ${options}`)).toMatchObject(ending(1, step));
   });
 
-  it.runIf(SOAK || name !== 'broadcast')(
-    'has a bug that sim finds and replays, and passes the same run without it',
-    async () => {
-      const found = await sim(`${buggy} --seed 1 --test-count 100`);
-      expect(found).toMatchObject(ending(1, failure));
-      expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
-      const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
-      expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
-      expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
-    },
-  );
+  it('has a bug that sim finds and replays, and passes the same run without it', async () => {
+    const found = await sim(`${buggy} --seed 1 --test-count 100`);
+    expect(found).toMatchObject(ending(1, failure));
+    expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
+    const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
+    expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
+    expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
+  });
 
   it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
     expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, 'all properties hold'));

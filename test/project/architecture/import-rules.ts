@@ -46,7 +46,7 @@ const UI = ['charts', 'inspect', 'console', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|lab|maelstrom/handlers)/',
+  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|lab)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
   '^src/ui/(charts|console|play|inspect/page)/',
 ];
@@ -219,8 +219,9 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'no-test-code',
-    comment: 'the product does not import its tests, scripts, benchmarks or examples',
-    from: { path: '^src/' },
+    comment:
+      'the product does not import its tests, scripts, benchmarks or examples, except for the solutions',
+    from: { path: '^src/', pathNot: '^src/maelstrom/solutions\\.ts$' },
     to: { path: '^(test|scripts|bench|examples)/' },
   },
 ];

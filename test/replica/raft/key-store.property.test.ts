@@ -69,7 +69,7 @@ function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyV
 it('the history has each recent state and change, within its limit, and the same after any restart', () => {
   const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
   const property = fc.property(script, (entries) => {
-    const create = () => new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+    const create = () => new ReplicatedState(undefined, undefined, LIMIT_BYTES);
     const [steady, disk] = [create(), new VolatileDisk()];
     let restarted = create();
     const states: KeyValue[][] = [[]];
@@ -119,7 +119,7 @@ it('the history has each recent state and change, within its limit, and the same
 });
 
 it('a deletion that exceeds the whole history leaves no value behind', () => {
-  const state = new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
   const value = 'x'.repeat(2 * INLINE_BYTES);
   apply(state, transactionOf(...Array.from({ length: 30 }, (_, i) => put(`k${i}`, value))));
   apply(state, transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
@@ -138,7 +138,7 @@ it('a transaction whose result would not fit into a message changes nothing', ()
 });
 
 it('a recovery renumbers the keys of a transaction, keeps their leases, and ends the history', () => {
-  const state = new ReplicatedState(undefined, undefined, undefined, LIMIT_BYTES);
+  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
   const entry = { term: 1, op: transactionOf(put('a', 1, '7')), origin: null, number: 0, bytes: 0 };
   apply(state, { type: 'lease', action: 'grant', id: '7', ttlMs: 2000 });
   apply(state, entry.op);

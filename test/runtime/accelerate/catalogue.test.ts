@@ -29,12 +29,6 @@ const SEEDS = [
   ['lin-kv', [2, 5]],
   ['ryw-kv', [2, 11]],
   ['lww-kv', [2, 7, 25, 35]],
-  ['unique-ids', [3]],
-  ['broadcast', [3]],
-  ['pn-counter', [3]],
-  ['kafka', [3]],
-  ['txn-list-append', [3]],
-  ['txn-read-committed', [3]],
 ] as const;
 /** The number of snapshots, and of events, that are combined for each chart. */
 const COMBINED = 60;

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { Availability, NodeAvailability, Unavailable } from '../../../src/testing/simulator/availability.ts';
-import { HandlerRun } from '../../../src/testing/simulator/leaderless-run.ts';
+import { ConflictStoreRun } from '../../../src/testing/simulator/conflict-store-run.ts';
 import { LogRun, simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
 import { SOAK } from '../../support/more.ts';
@@ -193,9 +193,9 @@ describe('a node without a leader that does not serve a request', () => {
   });
 
   it('is noticed in a simulation', () => {
-    const options = { ...drawOptions(1, 'g-counter'), ...CALM, seconds: 5 };
-    expect(new HandlerRun(options, () => {}, null).run().failure).toBeNull();
-    const run = new HandlerRun(options, () => {}, null);
+    const options = { ...drawOptions(1, 'lww-kv'), ...CALM, seconds: 5 };
+    expect(new ConflictStoreRun(options, () => {}, null).run().failure).toBeNull();
+    const run = new ConflictStoreRun(options, () => {}, null);
     run.advance(2000);
     run.network.attach('n1', () => {});
     expect(run.run().failure).toMatch(/^n1 ran and its disk worked/);

@@ -1,0 +1,63 @@
+import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
+
+/**
+ * A grow-only set (Shapiro et al., "Conflict-free Replicated Data Types", 2011). Nodes gossip their whole sets. A union
+ * is the same in any order and after any repetition, so no message needs an acknowledgement.
+ */
+
+type Context = { peers: string[]; elements: number[] };
+type Message = { type: 'gossip'; elements: number[] };
+
+function union(ours: number[], theirs: number[]): number[] {
+  return [...new Set([...ours, ...theirs])].sort((a, b) => a - b);
+}
+
+const node = setup({
+  types: nodeTypes<'g-set', Context, Message>(),
+  actions: {
+    gossip: send(
+      ({ context }) => context.peers,
+      ({ context }) => ({ type: 'gossip', elements: context.elements }),
+    ),
+  },
+}).createMachine({
+  id: 'g-set',
+  context: ({ input: { id, nodes, stored } }) => ({
+    peers: nodes.filter((name) => name !== id),
+    elements: [],
+    ...stored,
+  }),
+  on: {
+    add: {
+      actions: [
+        assign({ elements: ({ context, event }) => union(context.elements, [event.element]) }),
+        reply({ type: 'add_ok' }),
+      ],
+    },
+    read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.elements })) },
+    gossip: {
+      actions: assign({ elements: ({ context, event }) => union(context.elements, event.elements) }),
+    },
+  },
+  initial: 'gossiping',
+  states: {
+    gossiping: { after: { 500: { target: 'gossiping', reenter: true, actions: 'gossip' } } },
+  },
+});
+
+export default protocol({
+  node,
+  workload: 'g-set',
+  durable: ['elements'],
+  requests: [
+    ['n1', { type: 'add', element: 1 }],
+    ['n2', { type: 'add', element: 2 }],
+  ],
+  properties: [
+    eventuallyAlways('all nodes have the same set', (nodes) => {
+      const sets = Object.values(nodes).map(({ context }) => context.elements.join());
+      return new Set(sets).size === 1;
+    }),
+  ],
+});

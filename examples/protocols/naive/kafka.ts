@@ -1,0 +1,40 @@
+import { nodeTypes, protocol, reply } from 'actorum/protocol';
+import { assign, enqueueActions, setup } from 'xstate';
+
+/** Wrong on purpose: each node has its own logs. See docs/learn/kafka.md. */
+
+type Context = { logs: Record<string, number[]>; committed: Record<string, number> };
+
+const node = setup({ types: nodeTypes<'kafka', Context>() }).createMachine({
+  id: 'naive-kafka',
+  context: { logs: {}, committed: {} },
+  on: {
+    send: {
+      actions: enqueueActions(({ context: { logs }, event: { key, msg }, enqueue }) => {
+        const log = logs[key] ?? [];
+        enqueue.assign({ logs: { ...logs, [key]: [...log, msg] } });
+        enqueue(reply({ type: 'send_ok', offset: log.length }));
+      }),
+    },
+    poll: {
+      actions: reply(({ context, event }) => {
+        const msgs = Object.entries(event.offsets).map(([key, offset]) => [
+          key,
+          [...(context.logs[key] ?? []).entries()].slice(offset),
+        ]);
+        return { type: 'poll_ok', msgs: Object.fromEntries(msgs) };
+      }),
+    },
+    commit_offsets: {
+      actions: [
+        assign({ committed: ({ context, event }) => ({ ...context.committed, ...event.offsets }) }),
+        reply({ type: 'commit_offsets_ok' }),
+      ],
+    },
+    list_committed_offsets: {
+      actions: reply(({ context }) => ({ type: 'list_committed_offsets_ok', offsets: context.committed })),
+    },
+  },
+});
+
+export default protocol({ node, workload: 'kafka' });

@@ -1,0 +1,49 @@
+import { nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { assign, enqueueActions, setup } from 'xstate';
+
+/** Wrong on purpose: each node answers from its own copy. See docs/learn/lin-kv.md. */
+
+type Write = { key: number; value: number };
+type Context = { peers: string[]; values: Record<string, number> };
+type Message = { type: 'replicate' } & Write;
+
+const node = setup({
+  types: nodeTypes<'lin-kv', Context, Message>(),
+  actions: {
+    commit: enqueueActions(({ context, enqueue }, { key, value }: Write) => {
+      enqueue.assign({ values: { ...context.values, [key]: value } });
+      enqueue(send(context.peers, { type: 'replicate', key, value }));
+    }),
+  },
+}).createMachine({
+  id: 'naive-lin-kv',
+  context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), values: {} }),
+  on: {
+    read: {
+      actions: reply(({ context, event }) => ({ type: 'read_ok', value: context.values[event.key] ?? null })),
+    },
+    write: { actions: [{ type: 'commit', params: ({ event }) => event }, reply({ type: 'write_ok' })] },
+    cas: [
+      {
+        guard: ({ context, event }) => context.values[event.key] === event.from,
+        actions: [
+          { type: 'commit', params: ({ event }) => ({ key: event.key, value: event.to }) },
+          reply({ type: 'cas_ok' }),
+        ],
+      },
+      { actions: reply({ type: 'error', code: 22 }) },
+    ],
+    replicate: {
+      actions: assign({ values: ({ context, event }) => ({ ...context.values, [event.key]: event.value }) }),
+    },
+  },
+});
+
+export default protocol({
+  node,
+  workload: 'lin-kv',
+  requests: [
+    ['n1', { type: 'write', key: 0, value: 1 }],
+    ['n2', { type: 'read', key: 0 }],
+  ],
+});

@@ -1,0 +1,6 @@
+import { protocol } from 'actorum/protocol';
+import gCounter from '../g-counter.ts';
+
+/** Wrong on purpose: the grow-only counter gets negative deltas. See docs/learn/pn-counter.md. */
+
+export default protocol({ node: gCounter.node, workload: 'pn-counter', durable: ['counts'] });

@@ -1,0 +1,35 @@
+import { type ListOperation, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { assign, enqueueActions, setup } from 'xstate';
+
+/** Wrong on purpose: a node commits first, and replicates afterwards. See docs/learn/txn-list-append.md. */
+
+type Context = { peers: string[]; lists: Record<string, number[]> };
+type Message = { type: 'replicate'; txn: ListOperation[] };
+
+function execute(context: Context, operations: ListOperation[]) {
+  const lists = { ...context.lists };
+  const txn = operations.map(([f, key, value]): ListOperation => {
+    if (f === 'r') return [f, key, lists[key] ?? null];
+    lists[key] = [...(lists[key] ?? []), value];
+    return [f, key, value];
+  });
+  return { lists, txn };
+}
+
+const node = setup({ types: nodeTypes<'txn-list-append', Context, Message>() }).createMachine({
+  id: 'naive-txn-list-append',
+  context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), lists: {} }),
+  on: {
+    txn: {
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const { lists, txn } = execute(context, event.txn);
+        enqueue.assign({ lists });
+        enqueue(reply({ type: 'txn_ok', txn }));
+        enqueue(send(context.peers, { type: 'replicate', txn }));
+      }),
+    },
+    replicate: { actions: assign({ lists: ({ context, event }) => execute(context, event.txn).lists }) },
+  },
+});
+
+export default protocol({ node, workload: 'txn-list-append' });

@@ -1,0 +1,34 @@
+import { nodeTypes, protocol, type RegisterOperation, reply, send } from 'actorum/protocol';
+import { assign, enqueueActions, setup } from 'xstate';
+
+/** Wrong on purpose: each write is replicated on its own. See docs/learn/txn-rw-register.md. */
+
+type Context = { peers: string[]; registers: Record<string, number> };
+type Message = { type: 'replicate'; key: number; value: number };
+
+const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() }).createMachine({
+  id: 'naive-txn-rw-register',
+  context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), registers: {} }),
+  on: {
+    txn: {
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const registers = { ...context.registers };
+        const txn = event.txn.map(([f, key, value]): RegisterOperation => {
+          if (f === 'r') return [f, key, registers[key] ?? null];
+          registers[key] = value;
+          enqueue(send(context.peers, { type: 'replicate', key, value }));
+          return [f, key, value];
+        });
+        enqueue.assign({ registers });
+        enqueue(reply({ type: 'txn_ok', txn }));
+      }),
+    },
+    replicate: {
+      actions: assign({
+        registers: ({ context, event }) => ({ ...context.registers, [event.key]: event.value }),
+      }),
+    },
+  },
+});
+
+export default protocol({ node, workload: 'txn-read-committed' });

@@ -1,0 +1,118 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { SOAK } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+import { startPipedNode } from './inner-node.ts';
+import { NodeProcess } from './node-process.ts';
+import type { PipedNode } from './piped-node.ts';
+
+ignoreStalls();
+
+const folder = mkdtempSync(join(tmpdir(), 'actorum-solutions-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => vi.unstubAllEnvs());
+
+type Exchange = readonly [request: object, reply: object];
+
+/** Starts a node, compares each reply, and kills the node. */
+async function talk(args: readonly string[], ...exchanges: readonly Exchange[]): Promise<PipedNode> {
+  // A directory must survive a real kill -9. Starts with the same seed must share no module state.
+  const needsProcess = args.includes('--data-dir') || args.includes('--seed');
+  const node = needsProcess ? new NodeProcess(args) : startPipedNode(args);
+  try {
+    node.init();
+    for (const [i, [request, reply]] of exchanges.entries()) {
+      node.send({ ...request, msg_id: i + 2 });
+      expect((await node.reply(i + 2, 60_000)).body).toMatchObject(reply);
+    }
+  } finally {
+    node.kill();
+    await node.exit();
+  }
+  return node;
+}
+
+const as = (workload: string) => ['--workload', workload];
+const ok = (type: string, request: object, reply: object = {}): Exchange => [
+  { type, ...request },
+  { type: `${type}_ok`, ...reply },
+];
+const refused = (request: object, code: number, text: string): Exchange => [
+  request,
+  { type: 'error', code, text: expect.stringContaining(text) },
+];
+const txn = (request: string, reply = request) =>
+  ok('txn', { txn: JSON.parse(request) }, { txn: JSON.parse(reply) });
+
+describe('a node answers as Maelstrom requires, also after kill -9:', () => {
+  const stories: { [workload: string]: { before: Exchange[]; after: Exchange[] } } = {
+    broadcast: {
+      before: [
+        ok('topology', { topology: { n1: [] } }),
+        ok('broadcast', { message: 7 }),
+        ok('broadcast', { message: 7 }),
+        refused({ type: 'broadcast' }, 12, 'field "message" is missing: it must be an integer'),
+        refused({ type: 'gossip', messages: [8] }, 10, 'unknown type "gossip"'),
+      ],
+      after: [ok('read', {}, { messages: [7] })],
+    },
+    'g-set': {
+      before: [
+        ok('add', { element: 2 }),
+        refused({ type: 'write' }, 10, 'g-set this node accepts init, echo, add, read'),
+      ],
+      after: [ok('add', { element: 1 }), ok('read', {}, { value: [1, 2] })],
+    },
+    'g-counter': {
+      before: [
+        ok('add', { delta: 5 }),
+        refused({ type: 'add', delta: -1 }, 12, 'field "delta" must be an integer from 0'),
+      ],
+      after: [ok('add', { delta: 2 }), ok('read', {}, { value: 7 })],
+    },
+    'pn-counter': {
+      before: [ok('add', { delta: -5 }), refused({ type: 'add', delta: 0.5 }, 12, 'not 0.5')],
+      after: [ok('add', { delta: 2 }), ok('read', {}, { value: -3 })],
+    },
+    'txn-read-committed': {
+      before: [
+        txn('[["w",1,6],["r",1,null],["w",1,7]]', '[["w",1,6],["r",1,6],["w",1,7]]'),
+        txn('[]'),
+        refused({ type: 'txn', txn: [['append', 1, 8]] }, 12, 'field "txn[0][0]" must be "r" or "w"'),
+        ok('echo', { echo: 1 }, { echo: 1 }),
+      ],
+      after: [txn('[["r",1,null],["r",2,null]]', '[["r",1,7],["r",2,null]]')],
+    },
+  };
+
+  it.each(Object.entries(stories))('%s', async (workload, { before, after }) => {
+    if (!SOAK && workload !== 'broadcast') {
+      await talk(as(workload), ...before, ...after);
+      return;
+    }
+    const args = [...as(workload), '--data-dir', join(folder, workload)];
+    await talk(args, ...before);
+    await talk(args, ...after);
+  });
+});
+
+it('ACTORUM_WORKLOAD selects the workload, and ids differ between starts with the same seed', async () => {
+  vi.stubEnv('ACTORUM_WORKLOAD', 'unique-ids');
+  const start = async () =>
+    (await talk(['--seed', '1'], ok('generate', {}, { id: expect.any(String) }))).output;
+  expect(await start()).not.toEqual(await start());
+  await talk(as('echo'), ok('echo', { echo: 1 }, { echo: 1 }), refused({ type: 'generate' }, 10, 'echo'));
+});
+
+it.runIf(SOAK)('a data directory belongs to one workload', async () => {
+  const directory = ['--data-dir', join(folder, 'one')];
+  await talk([...as('txn-read-committed'), ...directory], txn('[["w",1,6]]'));
+  for (const workload of ['txn-list-append', 'lin-kv']) {
+    const node = new NodeProcess([...as(workload), ...directory]);
+    node.init();
+    await node.end();
+    expect(node.log).toContain('holds data of the protocol txn-read-committed, and this node needs ');
+  }
+});

@@ -1,0 +1,48 @@
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { expect, it } from 'vitest';
+import { checkCommand } from '../../src/cli/check.ts';
+import { simCommand } from '../../src/cli/sim.ts';
+import { SOLUTIONS } from '../../src/maelstrom/solutions.ts';
+import { runCommand } from '../support/command.ts';
+
+/** The mistake that each lesson explains. */
+const MISTAKES = {
+  echo: 'wrong-echo',
+  'unique-ids': 'duplicate-id',
+  broadcast: 'never gets gossip',
+  'g-set': 'lost-element',
+  'g-counter': 'wrong-count',
+  'pn-counter': 'wrong-count',
+  kafka: 'inconsistent-offsets',
+  'txn-rw-register': 'G1b',
+  'txn-list-append': 'incompatible-order',
+  'lin-kv': 'does not hold: the replies are linearizable',
+};
+
+// After a change to the simulator, `npx vitest run lessons.test -u` updates the pages.
+it.each(Object.entries(MISTAKES))(
+  'the lesson %s quotes the failure of its naive chart',
+  async (name, mistake) => {
+    const file = resolve(`docs/learn/${name}.md`);
+    const page = readFileSync(file, 'utf8');
+    const [command, ...args] = /^npx actorum (.*naive.*)/m.exec(page)?.[1]?.split(' ') ?? [];
+    const { status, stdout } = await runCommand(command === 'sim' ? simCommand : checkCommand, args);
+    expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringContaining(mistake) });
+    const excerpt = command === 'sim' ? /(?<=^FAILED.*\n).+/m : /^ +1 .*?(?=\n\nSearched)/ms;
+    const quoted = page.replace(/(?<=```\n\n```text\n)[^`]*/, `${excerpt.exec(stdout)?.[0]}\n`);
+    await expect(quoted).toMatchFileSnapshot(file);
+  },
+);
+
+it('the first lesson shows its whole solution', () => {
+  expect(readFileSync('docs/learn/echo.md', 'utf8')).toContain(
+    readFileSync('examples/protocols/echo.ts', 'utf8'),
+  );
+});
+
+it.each(Object.keys(SOLUTIONS))('our solution of %s passes check with a crash', async (name) => {
+  const args = [`examples/protocols/${name}.ts`, '--nodes', '2', '--crashes', '1'];
+  const { status, stdout } = await runCommand(checkCommand, args);
+  expect(status, stdout).toBe(0);
+});

@@ -1,0 +1,54 @@
+import { expect, it } from 'vitest';
+import { SOLUTIONS } from '../../../src/maelstrom/solutions.ts';
+import { replayCommand } from '../../../src/testing/simulator/options.ts';
+import { optionsFor, readFixed } from '../../../src/testing/simulator/read-options.ts';
+import { createRun } from '../../../src/testing/simulator/task.ts';
+import { MORE, SOAK } from '../../support/more.ts';
+
+/** Simulates a workload, and expects no failure. @param given options in the format of a link */
+function simulate(workload: string, seed: number, given = '') {
+  const fixed = readFixed({ workload, ...Object.fromEntries(new URLSearchParams(given)) });
+  const result = createRun(optionsFor({ fixed }, seed)).run();
+  expect(result.failure, replayCommand(result.options)).toBeNull();
+  return result;
+}
+
+it.each(Object.keys(SOLUTIONS))('our solution of %s is valid under random faults', (workload) => {
+  const verdicts = Array.from(
+    { length: MORE },
+    (_, i) => simulate(workload, i + 1, 'time-limit=3').verdict.valid,
+  );
+  expect(verdicts).toContain(true);
+});
+
+it.each(SOAK ? Object.keys(SOLUTIONS) : ['txn-read-committed'])(
+  'our solution of %s serves every request in a partition',
+  (workload) => {
+    const { stats } = simulate(
+      workload,
+      1,
+      'time-limit=2&min-delay-ms=1&max-delay-ms=3&sync-ms=0&nemesis=partition@2',
+    );
+    expect(stats.faults.partition).toBeGreaterThan(0);
+    expect(stats).toMatchObject({ fail: 0, info: 0 });
+  },
+);
+
+it('replays a solution by the name of its workload', () => {
+  expect(replayCommand(simulate('echo', 5).options)).toBe(
+    'npx actorum sim --workload echo --seed 5 --verbose',
+  );
+});
+
+it.runIf(SOAK)('our broadcast meets both targets of Gossip Glomers at once', () => {
+  const load = 'nodes=25&concurrency=25&rate=100&time-limit=8';
+  const { verdict } = simulate(
+    'broadcast',
+    1,
+    `${load}&min-delay-ms=100&max-delay-ms=100&sync-ms=0&nemesis=none`,
+  );
+  const { stableLatencyMs } = verdict.details.checker as { stableLatencyMs: { p50: number; max: number } };
+  expect(verdict.messagesPerOperation).toBeLessThan(20);
+  expect(stableLatencyMs.p50).toBeLessThan(400);
+  expect(stableLatencyMs.max).toBeLessThan(600);
+});
