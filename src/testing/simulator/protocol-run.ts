@@ -22,6 +22,8 @@ import { type Phase, RunFailure, SimulatedRun, until } from './run.ts';
 const SETTLE_MS = 10_000;
 /** How long nodes get for their final reads, and for the first success of each kind of operation. */
 const RECOVERY_MS = 30_000;
+/** How long the final reads of one node run before those of the next, if it may refuse them for ever. */
+const HEAD_START_MS = 2000;
 /** Enough for a request to reach a node that has just restarted, and for a node to read what has arrived. */
 const ARRIVAL_MS = 100;
 /** After a run that has passed, so many steps of each node are repeated. */
@@ -150,9 +152,14 @@ export class ProtocolRun extends SimulatedRun<object> {
     const waiting = new Set(names);
     for (const name of names) {
       this.clients.finish(name, () => waiting.delete(name));
-      yield until(this.schedule.nowMs + RECOVERY_MS, () => !waiting.has(name));
+      yield until(
+        this.schedule.nowMs + (mustAllServe ? RECOVERY_MS : HEAD_START_MS),
+        () => !waiting.has(name),
+      );
     }
-    if (waiting.size === 0 || (waiting.size < names.length && !mustAllServe)) return;
+    const isServed = () => waiting.size === 0 || (waiting.size < names.length && !mustAllServe);
+    yield until(this.schedule.nowMs + RECOVERY_MS, isServed);
+    if (isServed()) return;
     throw new RunFailure(
       `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
     );
