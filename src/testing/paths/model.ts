@@ -33,8 +33,8 @@ export type Model<M extends AnyStateMachine> = {
 };
 
 /**
- * A model with defaults: no input, all events that a state handles, and for each combination of active states the first
- * ten contexts.
+ * A model with defaults: no input, all events that a state handles, and for each combination of active and history
+ * states the first ten contexts.
  */
 export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> &
   Partial<Omit<Model<M>, 'events'>> & {

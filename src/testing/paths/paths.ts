@@ -131,16 +131,34 @@ function oneOfEach<S>(serialize: (snapshot: S) => string): (snapshot: S) => bool
 /** The number of contexts that are explored for each combination of active states. */
 const CONTEXTS = 10;
 
-/** Accepts the first ten contexts of each combination of active states, so that a counter does not go on for ever. */
+/** Accepts the first ten contexts of each combination of active and history states, so that a counter does not go on for ever. */
 function tenOfEach(): (snapshot: AnyMachineSnapshot) => boolean {
   const known = new Map<string, Set<string>>();
-  return ({ value, context }) => {
-    const active = JSON.stringify(value);
-    const contexts = known.get(active) ?? new Set();
-    known.set(active, contexts);
+  return ({ value, historyValue, context }) => {
+    const history = Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]);
+    const states = JSON.stringify([value, history.sort()]);
+    const contexts = known.get(states) ?? new Set();
+    known.set(states, contexts);
     const { size } = contexts;
-    return size < CONTEXTS && size < contexts.add(JSON.stringify(context)).size;
+    return size < CONTEXTS && size < contexts.add(serializeExactly(context)).size;
   };
+}
+
+/** Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`. */
+function serializeExactly(value: unknown, parents: readonly unknown[] = []): string {
+  if (typeof value !== 'object' || value === null) return typeof value + JSON.stringify(String(value));
+  if (parents.includes(value)) return `parent ${parents.indexOf(value)}`;
+  const path = [...parents, value];
+  const parts = listParts(value).map((part) => serializeExactly(part, path));
+  return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
+}
+
+function listParts(value: object): readonly unknown[] {
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return [...value];
+  // The fields of an actor's reference lead to its whole system.
+  if ('toJSON' in value && typeof value.toJSON === 'function') return [value.toJSON()];
+  const fields = Object.entries(value).flat();
+  return value instanceof Error || value instanceof RegExp ? [String(value), ...fields] : fields;
 }
 
 /**

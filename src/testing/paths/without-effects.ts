@@ -10,6 +10,8 @@ export function isPure({ root, implementations }: AnyStateMachine): boolean {
   const pure = new Set(
     made.filter(([, action]) => 'pureUpdate' in action || 'pureEffects' in action).map(([name]) => name),
   );
+  // A user's machine may have no actions at all, and use history states, which our stepper lacks.
+  if (pure.size === 0) return false;
   return statesOf(root).every(({ invoke, after, entry, exit, transitions, always = [] }) => {
     const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
     const names = [...entry, ...exit, ...actions].map(typeName);
