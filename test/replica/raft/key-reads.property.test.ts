@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type ReadStep, type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { isInRange, type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
@@ -14,6 +14,8 @@ import { advance, runToEnd, type Sliced } from '../../../src/util/sliced.ts';
 const ALL = rangeOfPrefix('');
 const SPAN_KEYS = 4;
 
+type Operation = Parameters<KeyStore['apply']>[0];
+
 function put(key: string, digit = 0): Step {
   const value = `${digit}`.padEnd(digit % 2 === 0 ? INLINE_BYTES : 0);
   return { type: 'put', key, content: { value, encoding: 'text' }, lease: null, returnsPrevious: false };
@@ -22,10 +24,18 @@ function put(key: string, digit = 0): Step {
 /** A store that counts the records which it reads from its disk. */
 class Store {
   readonly items = new StateItems();
-  readonly keys = new KeyStore(this.items, HISTORY_BYTES, undefined, SPAN_KEYS);
+  readonly keys: KeyStore;
   readonly namesRead: string[] = [];
   readonly #disk = new VolatileDisk();
   #index = 1;
+
+  constructor(historyBytes = HISTORY_BYTES) {
+    this.keys = new KeyStore(this.items, historyBytes, undefined, SPAN_KEYS);
+  }
+
+  begin(op: Operation): Sliced<unknown> {
+    return this.keys.apply(op, ++this.#index);
+  }
 
   write(...steps: Step[]): void {
     runToEnd(this.keys.apply(transactionOf(...steps), ++this.#index));
@@ -142,19 +152,91 @@ it('a read returns the state at its revision, whatever is written between its sl
   fc.assert(property);
 });
 
-it('a read that begins between the slices of a deletion sees all keys, also after that has ended', () => {
-  const store = fill(20);
-  const count = { type: 'get', range: ALL, returns: 'count' } as const;
-  const transaction = transactionOf(count, { ...count, range: rangeOfKey('k0') });
-  const reads = Array.from(
-    store.keys.apply(transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }), 99),
-    () => {
-      const work = store.keys.query(transaction);
-      work.next();
-      return work;
-    },
-  );
-  for (const work of reads) expect(runToEnd(work)).toMatchObject({ results: [{ count: 20 }, { count: 1 }] });
+describe.each([
+  ['in memory', HISTORY_BYTES, false],
+  ['in a checkpoint', HISTORY_BYTES, true],
+  ['too many for the history', 500, true],
+])('with keys that are %s', (_, historyBytes, isSaved) => {
+  const names = [...'abcdefghij'];
+  const list = { type: 'get', range: ALL, returns: 'values' } as const;
+  const remove = { type: 'delete', range: { from: 'b', to: 'j' }, returnsPrevious: true } as const;
+
+  /** The reads that do not pause. */
+  function readAtOnce({ keys }: Store) {
+    return {
+      revision: keys.revision,
+      values: names.map((key) => keys.read({ type: 'read', key }, 0)),
+      scan: [...keys.scan(ALL)],
+      lease: keys.read({ type: 'read_lease', id: '1' }, 0),
+      leases: keys.leases.count,
+      estimate: keys.estimateResult(transactionOf(list)),
+    };
+  }
+
+  /** Begins the reads that pause. Each of the returned functions finishes one. */
+  function beginReads({ keys }: Store) {
+    const compare = [{ range: ALL, field: 'version', operator: '=', operand: 1 }] as const;
+    const reads: Sliced<unknown>[] = [
+      keys.query(
+        transactionOf(
+          list,
+          { ...list, returns: 'count' },
+          ...names.map((key) => ({ ...list, range: rangeOfKey(key) })),
+        ),
+      ),
+      keys.query(transactionOf({ ...list, revision: keys.revision })),
+      keys.query({ ...transactionOf({ ...list, returns: 'keys', limit: 2 }), compare }),
+      keys.leases.list(() => true),
+      keys.leases.listKeys('1', () => true),
+    ];
+    if (historyBytes === HISTORY_BYTES)
+      reads.push(keys.query(transactionOf({ ...list, revision: 7, limit: 3 })));
+    return reads.map((work) => {
+      const first = work.next();
+      return () => (first.done ? first.value : runToEnd(work));
+    });
+  }
+
+  it.each<[string, Operation]>([
+    ['a deletion', transactionOf(remove)],
+    ['one put', transactionOf(list, put('z'))],
+    ['two updates', transactionOf(put('a', 2), put('b', 3))],
+    ['a mixed transaction', transactionOf(put('a', 1), remove, ...names.map((key) => put(`z${key}`)), list)],
+    ['a revocation', { type: 'lease', action: 'revoke', id: '1' }],
+    ['an expiry', { type: 'lease', action: 'expire', id: '1' }],
+  ])('no kind of read sees a part of %s, at any of its pauses', (_, op) => {
+    const [store, unread] = [new Store(historyBytes), new Store(historyBytes)];
+    for (const one of [store, unread]) {
+      runToEnd(one.begin({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }));
+      for (const [i, key] of names.entries()) one.write({ ...put(key, i), lease: '1' } as Step);
+      runToEnd(one.begin({ type: 'renew_leases', ids: [], nowMs: 6000 }));
+      if (isSaved) one.reload();
+    }
+    const finish = (reads: readonly (() => unknown)[]) => reads.map((read) => read());
+    const readAll = (one: Store) => ({ atOnce: readAtOnce(one), sliced: finish(beginReads(one)) });
+    const before = readAll(store);
+    const pauses = Array.from(store.begin(op), (_, pause) => {
+      expect(readAll(store), `pause ${pause}`).toEqual(before);
+      const sink = { isReady: () => true, send: vi.fn(), onCompacted: vi.fn() };
+      store.keys.watches.open(ALL, before.atOnce.revision, sink).resume();
+      expect(sink.send).not.toHaveBeenCalled();
+      expect(store.keys.history.oldestReadable).toBeLessThanOrEqual(before.atOnce.revision);
+      return { sink, reads: beginReads(store) };
+    });
+    expect(pauses.length).toBeGreaterThan(1);
+
+    // The reads have left nothing in a cache.
+    runToEnd(unread.begin(op));
+    expect(readAll(store)).toEqual(readAll(unread));
+    const expected = { isReady: () => true, send: vi.fn(), onCompacted: vi.fn() };
+    unread.keys.watches.open(ALL, before.atOnce.revision, expected).resume();
+    expect(expected.send.mock.calls.length + expected.onCompacted.mock.calls.length).toBe(1);
+    for (const { sink, reads } of pauses) {
+      expect(finish(reads)).toEqual(before.sliced);
+      expect(sink.send.mock.calls).toEqual(expected.send.mock.calls);
+      expect(sink.onCompacted.mock.calls).toEqual(expected.onCompacted.mock.calls);
+    }
+  });
 });
 
 it('a read of the past is refused if the history drops that revision between its slices', () => {

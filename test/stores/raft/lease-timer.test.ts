@@ -1,5 +1,5 @@
-import { expect, it, vi } from 'vitest';
-import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
+import { describe, expect, it, vi } from 'vitest';
+import { ERROR, type LeaseOperation, type RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import type { RaftReplica } from '../../../src/replica/raft/raft-replica.ts';
@@ -7,8 +7,11 @@ import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../src/stores/raft/lease-timer.ts';
 import { SOAK } from '../../support/more.ts';
 
+/** What becomes of a proposal. One that times out may still be applied. */
+type Fate = 'succeeds' | 'is refused' | 'is lost' | 'loses its response';
+
 /** A leader with leases of five seconds, whose clock and timer the test moves. */
-function startLeader(count = 1) {
+function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
   const state = new ReplicatedState();
   const { leases } = state.keys;
   const context = { leader: 'n1', term: 1, settings: { id: 'n1' } };
@@ -30,7 +33,15 @@ function startLeader(count = 1) {
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
     (op, done) => {
       const stamped = { ...stamp(op), ...limits };
-      uncommitted.push((isStamped) => apply(isStamped ? stamped : op).map(done));
+      const fate = decideFate();
+      const fail = (code: typeof ERROR.timeout | typeof ERROR.temporarilyUnavailable) =>
+        done({ outcome: { type: 'error', code, text: fate }, index: null });
+      if (fate === 'is refused') return fail(ERROR.temporarilyUnavailable);
+      uncommitted.push((isStamped) => {
+        const results = fate === 'is lost' ? [] : apply(isStamped ? stamped : op);
+        if (fate === 'succeeds') results.map(done);
+        else fail(ERROR.timeout);
+      });
     },
     ({ text }) => notices.push(text),
   );
@@ -60,6 +71,29 @@ it.each([
 ])('a minute in which the leader %s costs a lease one second', (_, options) => {
   const { pass, timers } = startLeader();
   expect([pass(60_000, options), pass(4000), pass(200), pass(100), timers]).toEqual([1, 1, 0, 0, []]);
+});
+
+describe.each<Fate>(['is refused', 'is lost', 'loses its response'])('if a proposal %s', (fate) => {
+  it('a lease still ends, and not early, whichever proposal that is', () => {
+    const proposals = vi.fn((): Fate => 'succeeds');
+    expect(startLeader(1, proposals).pass(5100)).toBe(0);
+    for (const failing of proposals.mock.calls.keys()) {
+      let count = 0;
+      const { pass } = startLeader(1, () => (count++ === failing ? fate : 'succeeds'));
+      expect([pass(5000), pass(2200)], `proposal ${failing}`).toEqual([1, 0]);
+    }
+  });
+
+  it('for each expiry of a full batch, later leases still end', () => {
+    const decideFate = vi.fn((): Fate => 'succeeds');
+    const { pass } = startLeader(MAX_OPEN_EXPIRIES + 1, decideFate);
+    pass(5000);
+    decideFate.withImplementation(
+      () => fate,
+      () => pass(100),
+    );
+    expect(pass(2200)).toBe(0);
+  });
 });
 
 it('a lease ends, and not early, although the leader changes every 300 ms', () => {
