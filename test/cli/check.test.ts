@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { PROTOCOLS } from '../../src/testing/model-check/protocols/index.ts';
+import { RAFT_SEARCHES } from '../../src/testing/model-check/protocols/raft-searches.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -94,7 +95,8 @@ describe('actorum check', () => {
 
   it('applies --max-states to all searches of a protocol together', async () => {
     const { code, text } = await run('raft', '--max-states', '300', '--json');
-    expect(JSON.parse(text).states).toBeLessThan(600);
+    // Each search still expands its first state.
+    expect(JSON.parse(text).states).toBeLessThan(300 + 12 * RAFT_SEARCHES.length);
     expect(code).toBe(2);
   });
 

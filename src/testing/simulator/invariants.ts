@@ -2,11 +2,12 @@ import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import { entryAt, isEvicted, type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
+import { entryAt, isEvicted, type Log, lastIndex, slice, termAt } from '../../../machines/raft/log.ts';
 import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { inWords } from '../../util/usage.ts';
+import { checkDerivedState, decides, findMembership } from '../model-check/protocols/raft-derived-state.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
@@ -97,7 +98,7 @@ export class Invariants {
     const { context, isLeader } = view;
     const before = this.#before.get(name);
     if (before !== undefined && isSameView(before, view)) return;
-    const { log, commitIndex, term, memberships, snapshots } = context;
+    const { log, commitIndex, term, memberships } = context;
     const known = before?.context;
     if (before === undefined)
       this.#readable.set(name, { index: isRecovering(context) ? this.committedCount : 0, term });
@@ -110,10 +111,7 @@ export class Invariants {
       before: known?.commitIndex,
       commitIndex,
     }));
-    const { checkpoint } = snapshots;
-    if (checkpoint !== null && checkpoint !== known?.snapshots.checkpoint) {
-      this.reference.checkMembership(name, checkpoint);
-    }
+    this.#checkDerivedState(view);
     if (memberships !== known?.memberships) this.#membership.checkLog(name, memberships);
     if (isLeader && (memberships !== known?.memberships || !before?.isLeader)) {
       this.#membership.checkLeader(name, memberships, Math.max(commitIndex, this.committedCount));
@@ -143,6 +141,19 @@ export class Invariants {
       hasCaughtUp && isMember(context.membership, name),
       'only a member that has caught up since its start serves reads from its own state',
       () => ({ name, appliedIndex, needs: { index, term }, membership: context.membership }),
+    );
+  }
+
+  #checkDerivedState({ context, appliedIndex }: RaftView): void {
+    if (this.reference.membershipAt(0) === undefined) return;
+    const { log } = context;
+    // Up to here, the log has been compared with the committed one.
+    const verified = Math.max(appliedIndex, log.base.index);
+    checkDerivedState(
+      context,
+      (index) =>
+        findMembership(slice(log, verified + 1, index)) ??
+        (this.reference.membershipAt(Math.min(index, verified)) as Membership),
     );
   }
 
@@ -325,10 +336,4 @@ export function disjointQuorums(
     if (decides(a, these) && decides(b, others)) return [these, others];
   }
   return null;
-}
-
-/** Whether these nodes are a quorum: more than half of the voters and, in joint consensus, of the outgoing ones. */
-function decides({ voters, outgoing }: Membership, nodes: readonly string[]): boolean {
-  const isMore = (of: readonly string[]) => of.filter((name) => nodes.includes(name)).length * 2 > of.length;
-  return isMore(voters) && (outgoing.length === 0 || isMore(outgoing));
 }

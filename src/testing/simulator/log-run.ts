@@ -10,6 +10,7 @@ import { counted, formatNumber } from '../../util/format.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import { someFault } from '../faults/grammar.ts';
 import { isServed } from '../histories/history.ts';
+import { checkQuorums } from '../model-check/protocols/raft-derived-state.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { Availability, availabilityLimitMs } from './availability.ts';
 import { CatchUpChecker } from './catch-up-checker.ts';
@@ -215,8 +216,10 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const { context } = snapshot;
     this.invariants.check(host.name, viewOf(host, snapshot));
     const before = step.before as RaftSnapshot | null;
-    if (before !== null)
+    if (before !== null) {
+      checkQuorums(before.context, context);
       this.#catchUp.check(before.context, step.event as RaftEvent, context, this.schedule.nowMs);
+    }
     this.cluster.faults.observe();
     if (this.cluster.memberships.see(host.name, context.memberships)) this.#availability.disturb();
   }

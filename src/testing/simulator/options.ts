@@ -226,6 +226,7 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
   // Large values only cost time, unless links are narrow.
   const isNarrow = someFault(nemesis, ({ needsLargeValues }) => needsLargeValues);
   const isLong = someFault(nemesis, ({ needsElections }) => needsElections);
+  const isOperated = seed % 10 === 8 && hasLog(workload) && !hasActors;
   return {
     seed,
     workload,
@@ -250,6 +251,28 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
     journalBytes: seed % 10 === 5 ? prng.pick([4096, 16_384, 262_144]) : 0,
     nemesis,
     crashAt: null,
+    ...(isOperated && drawOperatorRun(prng)),
+  };
+}
+
+/**
+ * Few writes, and frequent requests of an operator. Under a steady load, the next write soon hides what a transfer or a
+ * membership change has left at the end of a log.
+ */
+function drawOperatorRun(prng: Prng): Partial<SimulationOptions> {
+  const faults = prng.pick([
+    // A paused successor campaigns after the leader has given up the transfer.
+    'transfer@1,pause@2,late:0.1',
+    // An isolated leader begins a change that its successor truncates.
+    'transfer@0.5,membership@5,partition:leader@1',
+  ]);
+  return {
+    nodes: 3,
+    seconds: 20,
+    opsPerSecond: 5,
+    valueBytes: 0,
+    maxDelayMs: 30,
+    nemesis: readNemesis(faults),
   };
 }
 

@@ -3,7 +3,7 @@ import { canonical, type Json } from '../../../machines/json.ts';
 import type { Transaction } from '../../../machines/keys/transactions.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
-import type { Checkpoint, Membership, MembershipAt } from '../../../machines/raft/types.ts';
+import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { nameOfKey } from '../../replica/raft/keys/key-registers.ts';
 import { Digest } from './digest.ts';
 
@@ -73,19 +73,9 @@ export class Reference {
     }));
   }
 
-  /**
-   * Checks that a checkpoint has the members that are committed at its index.
-   * @throws InvariantViolation if it does not
-   */
-  checkMembership(node: string, { index, membership }: Checkpoint): void {
-    const committed = this.#memberships.findLast((at) => at.index <= index)?.membership;
-    // A node that joins does not know the first members. The entry that adds it contains the current ones.
-    if (committed === undefined || membership.voters.length === 0) return;
-    invariant(
-      canonical(committed as never) === canonical(membership as never),
-      'a checkpoint has the members that are committed at its index',
-      () => ({ node, index, membership, committed }),
-    );
+  /** The committed membership as of an index. */
+  membershipAt(index: number): Membership | undefined {
+    return this.#memberships.findLast((at) => at.index <= index)?.membership;
   }
 
   /** Lists all changes of the committed log, in order. */

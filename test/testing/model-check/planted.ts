@@ -166,7 +166,7 @@ export const PLANTED: readonly PlantedBug[] = [
         commit: assign(({ context }: { context: RaftContext }) => commit(withoutOldVoters(context))) as never,
       },
     }),
-    property: /State Machine Safety|Leader Completeness/,
+    property: /commits only what a quorum/,
     steps: 2,
   },
   {

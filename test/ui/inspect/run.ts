@@ -25,5 +25,7 @@ export const RECORDS: readonly TraceRecord[] = recordsOf({
   ...drawOptions(58, 'lin-kv'),
   nodes: 3,
   seconds: 8,
+  opsPerSecond: 60,
+  maxDelayMs: 30,
   nemesis: readNemesis('kill@0.5,pause@0.5,partition@1,loss:0.05,duplicate:0.2,transfer@0.5'),
 });

@@ -8,6 +8,7 @@ import { triage } from '../../../../machines/raft/terms.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Stepper } from '../../../runtime/step.ts';
 import type { Outcome, Sent } from '../model.ts';
+import { checkQuorums } from './raft-derived-state.ts';
 
 /** A node in a check: Raft's chart, with a disk and a state machine that change only through the chart's effects. */
 export type RaftNode = {
@@ -40,7 +41,7 @@ export const EMPTY_DISK: Disk = {
 type Outside =
   | { readonly type: 'campaign' | 'crash' | 'lose-disk' | 'synced' }
   | { readonly type: 'write' | 'read'; readonly number: number }
-  | { readonly type: 'remove'; readonly nodes: readonly string[] }
+  | { readonly type: 'add' | 'remove'; readonly nodes: readonly string[] }
   | { readonly type: 'transfer'; readonly to: string };
 
 export type NodeEvent = (RaftEvent | Outside) & {
@@ -127,6 +128,9 @@ export class Turn {
   #tell(event: RaftEvent): void {
     const led = this.#node.snapshot.matches('leader') ? this.#node.snapshot.context.term : null;
     const { snapshot, effects } = this.#stepper.step(this.#node.snapshot, event);
+    // With the first members, the search is short enough to go on and show the harm.
+    if (snapshot.context.memberships.some(({ index }) => index > 0))
+      checkQuorums(this.#node.snapshot.context, snapshot.context);
     this.#node.snapshot = snapshot;
     if (snapshot.matches('leader') && snapshot.context.term !== led) this.#note.leads = snapshot.context.term;
     for (const effect of effects) {
@@ -236,6 +240,12 @@ export const markOf = ({ term, number }: Entry): Mark => [term, number];
 
 /** The entries that were not compacted. */
 export const entriesOf = (log: Log) => slice(log, log.base.index + 1, lastIndex(log));
+
+/** The whole log from index 1, also after a compaction. */
+export function restoreLog({ state, snapshot }: RaftNode): readonly Entry[] {
+  const { log } = snapshot.context;
+  return [...state.slice(0, log.base.index), ...entriesOf(log)];
+}
 
 /** All that decides what a node does next. Timers, random numbers and statistics do not. */
 export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLeft }: RaftNode): unknown {

@@ -2,12 +2,13 @@ import { inWords } from '../../../util/usage.ts';
 import type { Sent } from '../model.ts';
 import type { RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
+import { describeEvent } from './raft-text.ts';
 import { beginOperation, type RaftWorld } from './raft-world.ts';
 
 /** One event at a node, and the exchange of messages that follows from it. */
 export type Stage = {
   readonly node: string;
-  readonly event: keyof typeof PHRASES;
+  readonly event: keyof typeof PHRASES | Extract<NodeEvent, { type: 'add' | 'remove' | 'transfer' }>;
   /** The other nodes that take part. Default: all. */
   readonly reaches?: readonly string[];
   /** The exchange stops before messages of this type. */
@@ -71,7 +72,11 @@ class Prelude {
   run(stage: Stage): void {
     const { node, event: type, reaches = this.#model.actors } = stage;
     const group = [...new Set([node, ...reaches])];
-    this.sentences.push(describeStage(stage));
+    this.sentences.push(describeStage(stage, this.#model.actors));
+    if (typeof type === 'object') {
+      this.#exchange(stage, group, type);
+      return;
+    }
     if (type === 'write' || type === 'read') {
       const { event, shared } = beginOperation(this.shared, type, node);
       this.shared = shared;
@@ -129,8 +134,10 @@ class Prelude {
   }
 }
 
-function describeStage({ node, event, reaches, until }: Stage): string {
-  const others = reaches?.length ? `only ${inWords(reaches, 'and')}` : 'no other node';
+function describeStage({ node, event, reaches, until }: Stage, actors: readonly string[]): string {
+  const reached = actors.filter((id) => reaches?.includes(id));
+  const others = reached.length > 0 ? `only ${inWords(reached, 'and')}` : 'no other node';
   const reach = reaches === undefined ? '' : `, and reaches ${others}`;
-  return `${node} ${PHRASES[event]}${reach}.${until === undefined ? '' : ENDINGS[until]}`;
+  const phrase = typeof event === 'object' ? describeEvent(event) : PHRASES[event];
+  return `${node} ${phrase}${reach}.${until === undefined ? '' : ENDINGS[until]}`;
 }

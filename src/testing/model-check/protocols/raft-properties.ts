@@ -1,5 +1,7 @@
+import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Property, Witness, World } from '../model.ts';
-import { entriesOf, type Mark, markOf, type NodeEvent, type RaftNode } from './raft-node.ts';
+import { decides, findMembership } from './raft-derived-state.ts';
+import { type Mark, markOf, type NodeEvent, type RaftNode, restoreLog } from './raft-node.ts';
 import {
   ELECTION_SAFETY,
   LINEARIZABILITY,
@@ -21,6 +23,8 @@ type Facts = {
   readonly leads: boolean;
   readonly log: readonly Mark[];
   readonly stored: readonly Mark[];
+  /** The latest membership on its disk, if the members have changed. */
+  readonly storedMembership: Membership | undefined;
 };
 
 /** One state of a node occurs in thousands of states of the cluster. */
@@ -29,14 +33,16 @@ const knownFacts = new WeakMap<RaftNode, Facts>();
 function factsOf(node: RaftNode): Facts {
   const known = knownFacts.get(node);
   if (known !== undefined) return known;
-  const { snapshot, state, disk } = node;
+  const { snapshot, disk } = node;
   const { context } = snapshot;
+  const stored = [...disk.state.slice(0, disk.base.index), ...disk.entries];
   const facts = {
     node,
     context,
     leads: snapshot.matches('leader'),
-    log: [...state.slice(0, context.log.base.index), ...entriesOf(context.log)].map(markOf),
-    stored: [...disk.state.slice(0, disk.base.index), ...disk.entries].map(markOf),
+    log: restoreLog(node).map(markOf),
+    stored: stored.map(markOf),
+    storedMembership: findMembership(stored),
   };
   knownFacts.set(node, facts);
   return facts;
@@ -129,18 +135,58 @@ const SAFETY: readonly RaftProperty[] = [
   }),
 ];
 
-const DURABILITY: RaftProperty = {
+/**
+ * After a restart of all nodes, those that lack a committed entry must be unable to elect one of themselves. While the
+ * members stay the same, the entry must also be on a majority, which is stricter for an even number of nodes.
+ */
+function createDurability(initial: Membership): RaftProperty {
+  return {
+    kind: 'always',
+    name: 'Durability: a committed entry is on the disks of a majority',
+    holds(cluster) {
+      const nodes = nodesOf(cluster);
+      const lacking = nodes.filter(({ stored }) => !hasAll(stored, cluster.shared));
+      if (nodes.every(({ storedMembership }) => storedMembership === undefined))
+        return 2 * lacking.length < nodes.length;
+      return lacking.every((candidate) => {
+        const voters = lacking.filter(({ stored }) => isUpToDate(candidate.stored, stored));
+        return !decides(
+          candidate.storedMembership ?? initial,
+          voters.map(({ context }) => context.settings.id),
+        );
+      });
+    },
+    witness: {
+      name: 'a disk that lacks a committed entry',
+      holds: someNode(({ stored }, world) => !hasAll(stored, world)),
+    },
+  };
+}
+
+function isUpToDate(log: readonly Mark[], other: readonly Mark[]): boolean {
+  const lead = (log.at(-1)?.[0] ?? 0) - (other.at(-1)?.[0] ?? 0);
+  return lead === 0 ? log.length >= other.length : lead > 0;
+}
+
+const MATCH_INDEX: RaftProperty = {
   kind: 'always',
-  name: 'Durability: a committed entry is on the disks of a majority',
-  holds: (cluster) => {
-    const nodes = nodesOf(cluster);
-    return 2 * nodes.filter(({ stored }) => hasAll(stored, cluster.shared)).length > nodes.length;
-  },
+  name: 'Match Index: a leader counts only entries that a follower has stored',
+  holds: (cluster) =>
+    !somePair(cluster, (one, other) => overestimates(one, other) || overestimates(other, one)),
   witness: {
-    name: 'a disk that lacks a committed entry',
-    holds: someNode(({ stored }, world) => !hasAll(stored, world)),
+    name: 'a follower that has acknowledged a part of the log',
+    holds: someNode(({ context, log }) =>
+      Object.values(context.progress).some(({ match }) => match > 0 && match < log.length),
+    ),
   },
 };
+
+function overestimates(leader: Facts, { context, stored }: Facts): boolean {
+  // A later leader may have truncated the follower's log.
+  if (!leader.leads || context.term > leader.context.term) return false;
+  const match = leader.context.progress[context.settings.id]?.match ?? 0;
+  return leader.log.some((mark, i) => i < match && !isEqual(mark, stored[i]));
+}
 
 const PERSISTENCE: RaftProperty = {
   kind: 'always',
@@ -156,10 +202,10 @@ const PERSISTENCE: RaftProperty = {
 };
 
 /** The properties of the kind `always` that apply within these limits. */
-export function invariantsOf(limits: RaftLimits): readonly RaftProperty[] {
+export function invariantsOf(limits: RaftLimits, initial: Membership): readonly RaftProperty[] {
   return [
     ...SAFETY,
-    ...(limits.changes + limits['lost-disks'] === 0 ? [DURABILITY] : []),
+    ...(limits['lost-disks'] === 0 ? [createDurability(initial), MATCH_INDEX] : []),
     // A search with crashes goes on to show the harm, such as two leaders.
     ...(limits.crashes === 0 ? [PERSISTENCE] : []),
   ];

@@ -28,13 +28,21 @@ export type RaftSearch = {
 
 const N1_LEADS: Stage = { node: 'n1', event: 'campaign' };
 const N1_WRITES_ALONE: Stage = { node: 'n1', event: 'write', reaches: [] };
+const N1_WRITES_TO_N2: Stage = { node: 'n1', event: 'write', reaches: ['n2'] };
+const N1_COMPACTS: Stage = { node: 'n1', event: 'checkpoint.requested', reaches: [] };
 const N1_RESTARTS: Stage = { node: 'n1', event: 'crash' };
 const N2_TAKES_OVER: Stage = { node: 'n2', event: 'campaign', reaches: ['n3'] };
 const N2_WRITES: Stage = { node: 'n2', event: 'write', reaches: ['n3'] };
 const N2_RESTARTS: Stage = { node: 'n2', event: 'crash' };
 
-/** What `actorum check raft` runs without options. */
-export const RAFT_SEARCHES: readonly RaftSearch[] = [
+const N2_COMPACTS: Stage = { node: 'n2', event: 'checkpoint.requested', reaches: [] };
+const changeMembers = (type: 'add' | 'remove', node: string): Stage => ({
+  node: 'n1',
+  event: { type, nodes: [node] },
+});
+
+/** The searches for single rules. */
+const RULE_SEARCHES: readonly RaftSearch[] = [
   { name: 'rival candidates', limits: { timeouts: 2, crashes: 1 }, replicas: [], goals: [GOALS.leader] },
   { name: 'a vote after the election', limits: { timeouts: 2 } },
   { name: 'a third candidate', limits: { timeouts: 3 }, replicas: [] },
@@ -115,8 +123,8 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
   },
   {
     name: 'a read at a new leader',
-    prelude: [N1_LEADS, { node: 'n1', event: 'write', reaches: ['n2'] }, N2_RESTARTS],
-    limits: { timeouts: 1, reads: 1 },
+    prelude: [N1_LEADS, N1_WRITES_TO_N2, N2_RESTARTS],
+    limits: { timeouts: 1, reads: 1, transfers: 1 },
     stopped: ['n1'],
     goals: [GOALS.read],
   },
@@ -130,7 +138,7 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
     name: 'acknowledgements from an earlier term',
     prelude: [
       N1_LEADS,
-      { node: 'n1', event: 'write', reaches: ['n2'] },
+      N1_WRITES_TO_N2,
       { node: 'n1', event: 'write', reaches: ['n2'], staysInFlight: true },
       { node: 'n3', event: 'campaign', reaches: ['n4', 'n5'] },
       { node: 'n3', event: 'heartbeat.timeout', reaches: ['n1'] },
@@ -147,16 +155,23 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
     stopped: ['n4'],
     goals: [GOALS.read],
   },
+  {
+    name: 'a deposed leader with a learner',
+    prelude: [N1_LEADS, changeMembers('remove', 'n4'), changeMembers('add', 'n4'), N2_TAKES_OVER, N2_WRITES],
+    limits: { nodes: 4, writes: 1, reads: 1, transfers: 1 },
+    stopped: ['n2', 'n3'],
+  },
+  {
+    name: 'a learner in place of a voter',
+    prelude: [N1_LEADS, changeMembers('remove', 'n3'), changeMembers('add', 'n3')],
+    limits: { writes: 1, reads: 1 },
+    stopped: ['n2'],
+  },
   { name: 'two nodes of four', prelude: [N1_LEADS], limits: { nodes: 4, writes: 1 }, stopped: ['n3', 'n4'] },
   { name: 'rivals among four nodes', limits: { nodes: 4, timeouts: 2 }, replicas: [] },
   {
     name: 'a snapshot for a conflicting log',
-    prelude: [
-      N1_LEADS,
-      N1_WRITES_ALONE,
-      N2_TAKES_OVER,
-      { node: 'n2', event: 'checkpoint.requested', reaches: [] },
-    ],
+    prelude: [N1_LEADS, N1_WRITES_ALONE, N2_TAKES_OVER, N2_COMPACTS],
     limits: { heartbeats: 1, writes: 1, crashes: 1 },
     stopped: ['n3'],
     keepsOutdated: true,
@@ -164,13 +179,29 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
   },
   {
     name: 'a late snapshot',
-    prelude: [
-      N1_LEADS,
-      { node: 'n1', event: 'write', reaches: ['n3'], staysInFlight: true },
-      { node: 'n1', event: 'checkpoint.requested', reaches: [] },
-    ],
+    prelude: [N1_LEADS, { node: 'n1', event: 'write', reaches: ['n3'], staysInFlight: true }, N1_COMPACTS],
     limits: { heartbeats: 1, writes: 1, crashes: 1 },
     stopped: ['n3'],
+  },
+  {
+    name: 'a late response to a snapshot',
+    prelude: [
+      N1_LEADS,
+      N1_WRITES_TO_N2,
+      N1_COMPACTS,
+      { node: 'n1', event: 'heartbeat.timeout', staysInFlight: true },
+      N2_TAKES_OVER,
+      N2_WRITES,
+    ],
+    limits: { writes: 1, reads: 1 },
+    stopped: ['n2', 'n3'],
+    keepsOutdated: true,
+  },
+  {
+    name: 'a voter with a compacted log',
+    prelude: [N1_LEADS, N1_WRITES_TO_N2, N1_COMPACTS, N1_RESTARTS],
+    limits: { timeouts: 1, reads: 1 },
+    stopped: ['n2'],
   },
   { name: 'a leadership transfer', prelude: [N1_LEADS], limits: { transfers: 1 }, goals: [GOALS.successor] },
   {
@@ -197,6 +228,95 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
     name: 'a read after a lost disk',
     ...planSearch({ ...NO_EVENTS, deposed: 1, reads: 1, 'lost-disks': 1 }),
   },
+];
+
+/** Something that clients, operators or faults do to a running cluster. */
+type Feature = Pick<RaftSearch, 'name' | 'limits' | 'prelude'> & {
+  /** An earlier use of the feature, which a situation leaves unfinished, or hides from a follower. */
+  readonly use?: Stage;
+};
+
+/** @param nodes the size of the cluster whose last node is promoted */
+function listFeatures(nodes: number): readonly Feature[] {
+  const remove = changeMembers('remove', `n${nodes}`);
+  const add = changeMembers('add', `n${nodes}`);
+  return [
+    { name: 'a write', limits: { writes: 1 } },
+    { name: 'a read', limits: { reads: 1 }, use: { node: 'n1', event: 'read' } },
+    { name: 'a transfer', limits: { transfers: 1 } },
+    { name: 'a removal', limits: { changes: 1 } },
+    {
+      name: 'a promotion',
+      limits: { nodes, additions: 1 },
+      prelude: [remove, { node: 'n1', event: 'write' }, add],
+      use: add,
+    },
+    { name: 'a compaction', limits: { checkpoints: 1 } },
+    { name: 'an election', limits: { timeouts: 1 } },
+    { name: 'a crash', limits: { crashes: 1 } },
+  ];
+}
+
+/** A state that takes a prelude to reach. `reaches` are the nodes that see the earlier use of a feature. */
+type Situation = RaftSearch & Pick<Stage, 'reaches'>;
+
+const SITUATIONS: readonly Situation[] = [
+  {
+    name: 'a truncation',
+    reaches: [],
+    prelude: [N1_WRITES_ALONE, N2_TAKES_OVER],
+    limits: { heartbeats: 1 },
+    stopped: ['n3', 'n4'],
+  },
+  {
+    name: 'a snapshot',
+    reaches: ['n2', 'n4'],
+    prelude: [{ node: 'n1', event: 'write', reaches: ['n2', 'n4'] }, N1_COMPACTS],
+    limits: { heartbeats: 1 },
+    stopped: ['n2', 'n4'],
+  },
+  {
+    name: 'a snapshot that truncates',
+    reaches: [],
+    prelude: [N1_WRITES_ALONE, N2_TAKES_OVER, N2_COMPACTS],
+    limits: { heartbeats: 1 },
+    stopped: ['n3', 'n4'],
+  },
+  {
+    name: 'a minority',
+    reaches: [],
+    prelude: [N2_TAKES_OVER, N2_WRITES],
+    limits: { writes: 1, reads: 1 },
+    stopped: ['n2', 'n3'],
+  },
+];
+
+/** Both features in every order. n3 votes but gets no entries, so there is always a node that lags. */
+function combineFeatures(one: Feature, other: Feature): RaftSearch {
+  return {
+    name: `${one.name} and ${other.name}`,
+    prelude: [N1_LEADS, ...(one.prelude ?? []), ...(other.prelude ?? [])],
+    limits: { ...one.limits, ...other.limits },
+    replicas: ['n1', 'n2'],
+  };
+}
+
+function placeFeature(feature: Feature, { reaches = [], ...situation }: Situation): RaftSearch {
+  const use = feature.use === undefined ? [] : [{ ...feature.use, reaches }];
+  return {
+    ...situation,
+    name: `${feature.name} and ${situation.name}`,
+    prelude: [N1_LEADS, ...(feature.prelude ?? []), ...use, ...(situation.prelude ?? [])],
+    limits: { ...situation.limits, ...feature.limits },
+  };
+}
+
+/** What `actorum check raft` runs without options: the single rules, and then each feature with everything else. */
+export const RAFT_SEARCHES: readonly RaftSearch[] = [
+  ...RULE_SEARCHES,
+  ...listFeatures(3).flatMap((one, i, all) => all.slice(i + 1).map((other) => combineFeatures(one, other))),
+  // A situation needs three voters beside the learner.
+  ...listFeatures(4).flatMap((feature) => SITUATIONS.map((situation) => placeFeature(feature, situation))),
 ];
 
 /** The search for the limits that a user has chosen. */

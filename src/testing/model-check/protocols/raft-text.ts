@@ -27,6 +27,7 @@ const PHRASES: { readonly [type in NodeEvent['type']]?: string } = {
   'lose-disk': 'restarts with an empty disk',
   synced: 'syncs its log to disk',
   read: 'gets a read from a client',
+  'checkpoint.requested': 'is asked to compact its log',
   'election.timeout': 'stops waiting for its leader',
   'heartbeat.timeout': 'sends heartbeats',
   'quorum.timeout': 'checks that a majority responds',
@@ -39,8 +40,9 @@ export function describeEvent(event: NodeEvent): string {
   switch (event.type) {
     case 'write':
       return `gets the write x = ${event.number} from a client`;
+    case 'add':
     case 'remove':
-      return `is asked to remove ${inWords(event.nodes, 'and')}`;
+      return `is asked to ${event.type} ${inWords(event.nodes, 'and')}`;
     case 'transfer':
       return `is asked to hand over to ${event.to}`;
     case 'requests.proposed':

@@ -21,6 +21,10 @@ export type RaftLimits = {
   readonly 'lost-disks': number;
   /** How often an operator removes voters. */
   readonly changes: number;
+  /** How often an operator adds a removed node as a learner, or promotes a learner. */
+  readonly additions: number;
+  /** How often a node compacts its log. */
+  readonly checkpoints: number;
   /** How often an operator transfers the leadership. */
   readonly transfers: number;
 };
@@ -36,6 +40,8 @@ export const NO_EVENTS: RaftLimits = {
   crashes: 0,
   'lost-disks': 0,
   changes: 0,
+  additions: 0,
+  checkpoints: 0,
   transfers: 0,
 };
 
@@ -84,12 +90,14 @@ export function externalEventsOf(
     offer('timeouts', { type: 'campaign' });
     offer('heartbeats', { type: 'heartbeat.timeout' });
     offer('heartbeats', { type: 'quorum.timeout' });
+    offer('checkpoints', { type: 'checkpoint.requested' });
     offer('crashes', { type: 'crash' });
     if (to === nodes.at(-1)) offer('lost-disks', { type: 'lose-disk' });
     if (left.writes > 0) found.push(beginOperation(spend('writes'), 'write', to));
     if (left.reads > 0) found.push(beginOperation(spend('reads'), 'read', to));
     const others = nodes.filter((other) => other !== to);
     for (const other of others) offer('transfers', { type: 'transfer', to: other });
+    for (const other of others) offer('additions', { type: 'add', nodes: [other] });
     for (const node of nodes) offer('changes', { type: 'remove', nodes: [node] });
     offer('changes', { type: 'remove', nodes: others });
   }

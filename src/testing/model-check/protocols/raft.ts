@@ -1,14 +1,25 @@
-import { InvariantViolation } from '../../../../machines/assert.ts';
+import { InvariantViolation, invariant } from '../../../../machines/assert.ts';
 import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
 import { defersTo } from '../../../../machines/raft/election.ts';
 import type { Entry, RaftEvent } from '../../../../machines/raft/events.ts';
 import { termAt } from '../../../../machines/raft/log.ts';
+import { membershipOf } from '../../../../machines/raft/membership.ts';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
+import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { buildBounded, configOf } from '../../paths/config.ts';
 import { type Model, type Outcome, symmetries } from '../model.ts';
-import { EMPTY_DISK, type NodeEvent, type Note, type RaftNode, Turn, viewOf } from './raft-node.ts';
+import { checkDerivedState, findMembership } from './raft-derived-state.ts';
+import {
+  EMPTY_DISK,
+  type NodeEvent,
+  type Note,
+  type RaftNode,
+  restoreLog,
+  Turn,
+  viewOf,
+} from './raft-node.ts';
 import { invariantsOf } from './raft-properties.ts';
 import { describeEvent, showNode } from './raft-text.ts';
 import { externalEventsOf, type RaftLimits, type RaftWorld, record } from './raft-world.ts';
@@ -24,6 +35,9 @@ export type RaftModel = Model<RaftNode, NodeEvent, RaftWorld>;
 /** A checkpoint replaces the whole log before it, so a follower that lags needs a snapshot. */
 const SETTINGS = { trailingEntries: 0, retainedBytes: 0 };
 
+/** An operator's requests get higher numbers than all writes. A leader would take a write with the same number for a copy. */
+const MAX_WRITES = 100;
+
 /**
  * A cluster whose disks are empty.
  * @param machine another version of the chart, for tests that plant a bug
@@ -32,6 +46,7 @@ const SETTINGS = { trailingEntries: 0, retainedBytes: 0 };
 export function createCluster(limits: RaftLimits, machine: Machine = raftMachine, writeBytes = 1): RaftModel {
   const { nodes, deposed: _deposed, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+  const initial = membershipOf(actors);
   const steppers = steppersOf(machine);
   const isSlow = limits.crashes > 0;
 
@@ -54,7 +69,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
 
   function step(id: string, node: RaftNode, event: NodeEvent): readonly Outcome<RaftNode, NodeEvent>[] {
     const { snapshot, disk, incarnation, lossesLeft } = node;
-    const { term, leader } = snapshot.context;
+    const { term, leader, membership } = snapshot.context;
     const leads = snapshot.matches('leader');
     const origin = { node: id, incarnation, floor: 1 };
     const tell = (told: NodeEvent, stepper = steppers.plain) => [new Turn(stepper, node).run(told, isSlow)];
@@ -85,6 +100,9 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
           ? tell(proposal)
           : [{ local: node, sent: [{ to: leader, event: proposal }], note: null }];
       }
+      case 'add':
+        if (event.nodes.every((one) => membership.voters.includes(one))) return [];
+        return leads ? tell(toAdminRequest(node, event)) : [];
       case 'remove':
       case 'transfer':
         return leads ? tell(toAdminRequest(node, event)) : [];
@@ -111,7 +129,9 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
       }),
     step(id, node, event) {
       try {
-        return step(id, node, event);
+        const outcomes = step(id, node, event);
+        for (const { local } of outcomes) compareWithLog(local, initial);
+        return outcomes;
       } catch (error) {
         if (!(error instanceof InvariantViolation)) throw error;
         throw new Error(`an assertion does not hold: ${error.message}`, { cause: error });
@@ -128,8 +148,15 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     isDead,
     remainder: ({ snapshot, lossesLeft }, event) =>
       lossesLeft > 0 ? event : remainder(snapshot.context, event, isSlow),
-    properties: invariantsOf(limits),
+    properties: invariantsOf(limits, initial),
   };
+}
+
+function compareWithLog(node: RaftNode, initial: Membership): void {
+  const { context } = node.snapshot;
+  invariant(node.state.length === context.commitIndex, 'a node has applied its log up to its commit index');
+  const entries = restoreLog(node);
+  checkDerivedState(context, (index) => findMembership(entries.slice(0, index)) ?? initial);
 }
 
 function timeoutsOf({ snapshot, unsynced }: RaftNode): readonly NodeEvent[] {
@@ -144,17 +171,18 @@ function timeoutsOf({ snapshot, unsynced }: RaftNode): readonly NodeEvent[] {
 
 function toAdminRequest(
   { snapshot, incarnation }: RaftNode,
-  event: Extract<NodeEvent, { type: 'remove' | 'transfer' }>,
+  event: Extract<NodeEvent, { type: 'add' | 'remove' | 'transfer' }>,
 ): RaftEvent {
   if (event.type === 'transfer') return { type: 'transfer.requested', to: event.to };
-  const { settings, term, adminRequests } = snapshot.context;
-  const number = Math.max(0, ...Object.values(adminRequests)) + 1;
+  const { settings, term, adminRequests, membership } = snapshot.context;
+  const number = Math.max(MAX_WRITES, ...Object.values(adminRequests)) + 1;
   const by = { node: settings.id, term, incarnation, number };
+  const added = event.type === 'add' ? event.nodes : [];
   const change = {
     type: 'change_members',
-    add: [],
-    learners: [],
-    remove: event.nodes,
+    add: added.filter((one) => membership.learners.includes(one)),
+    learners: added.filter((one) => !membership.learners.includes(one)),
+    remove: event.type === 'remove' ? event.nodes : [],
     ifIndex: null,
   } as const;
   return { type: 'change.requested', by, floor: 1, change };
