@@ -154,9 +154,7 @@ describe('the README', () => {
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
   });
 
-  it('quotes the states of the lease chart', () => {
-    const source = readFileSync(join(ROOT, 'machines/keys/lease.machine.ts'), 'utf8');
-    const quotable = source.replace(/^ *description:\s+'.*',\n/gm, '').replace(/^ {4}/gm, '');
-    expect(quotable).toContain(`states: {\n${listBlocks('ts')[0]}\n  },`);
+  it('quotes the whole echo protocol', () => {
+    expect(`${listBlocks('ts')[0]}\n`).toBe(readFileSync(join(ROOT, 'examples/protocols/echo.ts'), 'utf8'));
   });
 });
