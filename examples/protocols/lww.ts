@@ -10,8 +10,8 @@ const KEEPS_TIES = Boolean(process.env.BUG);
 
 /** A null value is a tombstone. */
 type Version = { value: number | null; timeMs: number; origin: string };
-type Register = { id: string; key: string; version: Version };
-type Merge = { type: 'merge'; key: string; version: Version };
+type Register = { id: string; key: number; version: Version };
+type Merge = { type: 'merge'; key: number; version: Version };
 
 const UNWRITTEN: Version = { value: null, timeMs: 0, origin: '' };
 const MISSING_KEY = 20;
@@ -69,7 +69,7 @@ const register = setup({
 type Context = { id: string; peers: string[]; versions: Record<string, Version> };
 
 const node = setup({
-  types: nodeTypes<'lww-kv', Context, Merge, { type: 'changed'; key: string; version: Version }>(),
+  types: nodeTypes<'lww-kv', Context, Merge, { type: 'changed'; key: number; version: Version }>(),
   actors: { register },
   actions: {
     forwardToRegister: enqueueActions(({ context: { id, versions }, event, self, enqueue }) => {
@@ -87,7 +87,7 @@ const node = setup({
     }),
     gossip: enqueueActions(({ context: { peers, versions }, enqueue }) => {
       for (const [key, version] of Object.entries(versions))
-        enqueue(send(peers, { type: 'merge', key, version }));
+        enqueue(send(peers, { type: 'merge', key: Number(key), version }));
     }),
   },
 }).createMachine({
@@ -114,8 +114,8 @@ export default protocol({
   workload: 'lww-kv',
   durable: ['versions'],
   requests: [
-    ['n1', { type: 'write', key: 'x', value: 1 }],
-    ['n2', { type: 'write', key: 'x', value: 2 }],
+    ['n1', { type: 'write', key: 0, value: 1 }],
+    ['n2', { type: 'write', key: 0, value: 2 }],
   ],
   properties: [
     eventuallyAlways('all nodes have the same values', (nodes) => {

@@ -96,9 +96,9 @@ export type Requests = {
         )
       >;
   'lww-kv':
-    | RequestEvent<'write', { key: string; value: number }, { ts: number }>
-    | RequestEvent<'kv_read', { key: string }, { key: string; value: number; ts: number }>
-    | RequestEvent<'kv_delete', { key: string }, { ts: number }>;
+    | RequestEvent<'write', { key: number; value: number }, { ts: number }>
+    | RequestEvent<'kv_read', { key: number }, { key: number; value: number; ts: number }>
+    | RequestEvent<'kv_delete', { key: number }, { ts: number }>;
 };
 
 /**
