@@ -27,9 +27,10 @@ export function generateProtocol(seed: number) {
     const sends = enqueueActions(({ context, enqueue }) => {
       if (context.budget === 0) return;
       enqueue.assign({ budget: context.budget - cost });
-      enqueue(
-        send(nodes[(context.index + distance) % nodes.length] as string, { type, value: context[field] }),
-      );
+      const dest = nodes[(context.index + distance) % nodes.length] as string;
+      enqueue(send(dest, { type, value: context[field] }));
+      if ('ordered' in network)
+        enqueue(send(dest, { type: type === 'p' ? 'q' : 'p', value: 1 - context[field] }));
     });
     return prng.pick<object>([
       ...Array(4).fill(sends),

@@ -25,7 +25,8 @@ import { listReachableViews } from './brute-force.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';
 
 const MAX_STATES = 2500;
-const SEEDS = Array.from({ length: 20 * MORE }, (_, index) => index + 1);
+/** The fixed seeds are the first that notice some of the bugs in scripts/mutants.list.ts. */
+const SEEDS = [...new Set([...Array(20 * MORE + 1).keys(), 21, 66, 74, 139, 240])];
 
 function viewAll(nodes: NodeSnapshots, { down }: ClusterStatus): string {
   return Object.entries(nodes)
