@@ -128,9 +128,7 @@ export class Turn {
   #tell(event: RaftEvent): void {
     const led = this.#node.snapshot.matches('leader') ? this.#node.snapshot.context.term : null;
     const { snapshot, effects } = this.#stepper.step(this.#node.snapshot, event);
-    // With the first members, the search is short enough to go on and show the harm.
-    if (snapshot.context.memberships.some(({ index }) => index > 0))
-      checkQuorums(this.#node.snapshot.context, snapshot.context);
+    checkQuorums(this.#node.snapshot.context, snapshot.context);
     this.#node.snapshot = snapshot;
     if (snapshot.matches('leader') && snapshot.context.term !== led) this.#note.leads = snapshot.context.term;
     for (const effect of effects) {
