@@ -58,6 +58,27 @@ describe.each([
   });
 });
 
+it.each([
+  ['lww', '--nodes 2 --crashes 1', 'Date.now() = '],
+  ...soakOnly(['raft', '--timeouts 1', 'does not hold: the replies are linearizable']),
+])('check passes the example %s, and finds its bug', async (name, bounds, text) => {
+  const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
+  expect(await check(`${save(`${name}.ts`, source)} ${bounds}`)).toMatchObject(
+    ending(0, 'all properties hold'),
+  );
+  expect(await check(`${save(`${name}-bug.ts`, source, { BUG: '1' })} ${bounds}`)).toMatchObject(
+    ending(1, text),
+  );
+});
+
+it('the example raft is linearizable under kills and partitions, unless it has its bug', async () => {
+  const source = readFileSync('examples/protocols/raft.ts', 'utf8');
+  const options = '--seed 1 --rate 10 --nemesis kill@0.3,partition@1';
+  expect(await sim(`${save('raft.ts', source)} ${options}`)).toMatchObject(ending(0, 'LINEARIZABLE'));
+  const buggy = save('raft-bug.ts', source, { BUG: '1' });
+  expect(await sim(`${buggy} ${options} --test-count 30`)).toMatchObject(ending(1, 'NOT LINEARIZABLE'));
+});
+
 describe.each(
   SOAK
     ? WORKLOADS.filter((name) => name !== 'ryw-kv' && name !== 'lww-kv')
