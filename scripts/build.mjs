@@ -86,12 +86,12 @@ for (const { types, default: file } of Object.values(exports)) {
     modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
 }
 
-/** The executable does not contain what it loads with `import()`, except the node and its solutions. The rest is a package, or becomes a module. */
+/** The executable does not contain what it loads with `import()`, except the parts of the node. The rest is a package, or becomes a module. */
 const onDemand = {
   name: 'on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
-      if (kind !== 'dynamic-import' || /\/(node|solutions)\.ts$/.test(path)) return undefined;
+      if (kind !== 'dynamic-import' || /\/(node|member|solutions)\.ts$/.test(path)) return undefined;
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)
@@ -200,10 +200,14 @@ await build({
 });
 chmodSync('dist/actorum.js', 0o755);
 
+// A node imports this module at each start, and one file loads faster than six chunks.
+const { protocol, ...sharingModules } = modules;
+await build({ ...common, entryPoints: { protocol }, packages: 'external', plugins: [checkedXState] });
+
 // The libraries and the other commands import the packages of the user's project, and share their own code.
 await build({
   ...common,
-  entryPoints: modules,
+  entryPoints: sharingModules,
   packages: 'external',
   splitting: true,
   plugins: [checkedXState, inlineMigrations, partsOfRxjs],

@@ -3,9 +3,8 @@ import { invariant } from '../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
 import type { Notice } from '../protocol/notice.ts';
-import { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
-import { Member } from '../replica/member.ts';
-import { RaftReplica } from '../replica/raft/raft-replica.ts';
+import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
+import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import {
   type Applied,
   type LeaderChange,
@@ -20,6 +19,9 @@ import type { DiskFailure, Ports } from '../runtime/ports.ts';
 import { createStepper } from '../runtime/step.ts';
 
 const ioStepper = createStepper(maelstromIoMachine);
+
+/** The caller supplies the core, so that the node of a protocol need not load Raft. */
+type Options = NodeOptions & { readonly createCore: NonNullable<NodeOptions['createCore']> };
 
 type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 
@@ -44,14 +46,14 @@ export class Node {
   /** Emits once, if the disk fails. The node then refuses all requests. */
   readonly failures: Observable<DiskFailure> = this.#streams.failures.asObservable();
   readonly #ports: Omit<Ports, 'disk'>;
-  readonly #options: NodeOptions;
+  readonly #options: Options;
   readonly #io: ChartActor<typeof maelstromIoMachine>;
   #core: NodeCore | null = null;
   #storage: OpenedDisk | null = null;
   /** The events that have arrived while the node opens its storage; null at all other times. */
   #waiting: MaelstromEvent[] | null = null;
 
-  constructor(ports: Omit<Ports, 'disk'>, options: NodeOptions) {
+  constructor(ports: Omit<Ports, 'disk'>, options: Options) {
     this.#ports = ports;
     this.#options = options;
     this.#io = new ChartActor('io', ioStepper, this.#streams.steps);
@@ -71,12 +73,12 @@ export class Node {
 
   /** The replica of a workload with a log, after `init`. For checks and tools. */
   get raftReplica(): RaftReplica | null {
-    return this.replica instanceof RaftReplica ? this.replica : null;
+    return this.replica?.kind === 'raft' ? (this.replica as RaftReplica) : null;
   }
 
   /** The replica of lww-kv, after `init`. For checks and tools. */
   get storeReplica(): ConflictStoreReplica | null {
-    return this.replica instanceof ConflictStoreReplica ? this.replica : null;
+    return this.replica?.kind === 'conflict store' ? (this.replica as ConflictStoreReplica) : null;
   }
 
   /**
@@ -138,8 +140,14 @@ export class Node {
 
   #start(nodeId: string, nodeIds: readonly string[]): void {
     invariant(this.#storage !== null, 'a node opens its storage before it starts');
-    const { createCore = (...parts) => new Member(...parts) } = this.#options;
-    const core = createCore(nodeId, nodeIds, this.#storage, this.#ports, this.#options, this.#streams);
+    const core = this.#options.createCore(
+      nodeId,
+      nodeIds,
+      this.#storage,
+      this.#ports,
+      this.#options,
+      this.#streams,
+    );
     this.#core = core;
     listen(core.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
     listen(core.replica.failures, (failure) => this.#fail(failure));

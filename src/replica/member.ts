@@ -7,6 +7,11 @@ import { strangerNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
 
+/** The core of a node that runs one of the key-value stores. */
+export function createMember(...parts: ConstructorParameters<typeof Member>): Member {
+  return new Member(...parts);
+}
+
 /**
  * One member of a cluster. It wraps the node's replica, adds the cluster id to outgoing peer messages, and checks the
  * id on incoming ones. Client requests come from `Node` (under Maelstrom) or from the HTTP routes of `actorum serve`.

@@ -160,6 +160,7 @@ export class Streams {
 
 /** The part of a node that stores and replicates a workload's data. It is created once the node knows its id. */
 export type Replica = {
+  readonly kind: 'raft' | 'conflict store' | 'protocol';
   readonly answers: Subject<readonly ClientAnswer[]>;
   /** Emits once if the disk fails. By then all pending requests have been answered and the replica has stopped. */
   readonly failures: Subject<DiskFailure>;

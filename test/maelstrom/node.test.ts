@@ -4,6 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import type { Workload } from '../../machines/operations.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
+import { createMember } from '../../src/replica/member.ts';
 import type { NodeOptions } from '../../src/replica/replica.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { openDisk } from '../../src/storage/durable-disk.ts';
@@ -80,7 +81,10 @@ class Machine {
     };
     const timers = { set: () => {}, clear: () => {} };
     const wire = { send: (_src: string, _dest: string, body: Body) => this.said.push(body) };
-    this.node = new Node({ nowMs: () => 0, wallMs: () => 0, timers, wire }, setup);
+    this.node = new Node(
+      { nowMs: () => 0, wallMs: () => 0, timers, wire },
+      { ...setup, createCore: createMember },
+    );
     this.node.failures.subscribe({
       next: (failure) => this.failures.push(failure),
       complete: () => {

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
+import { createMember } from '../../src/replica/member.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { damaged } from '../../src/storage/storage-error.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
@@ -34,6 +35,7 @@ it('a node that cannot read its checkpoint replies that it takes no part, and wh
       wire: { send: (_src, _dest, body) => said.push(JSON.stringify(body)) },
     },
     {
+      createCore: createMember,
       seed: 1,
       workload: 'lin-kv',
       rywWaitMs: 100,

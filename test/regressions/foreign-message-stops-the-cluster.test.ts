@@ -4,6 +4,7 @@ import { impossibility } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createReceiver } from '../../src/protocol/receiver.ts';
 import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
+import { createMember } from '../../src/replica/member.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { accepted } from '../support/messages.ts';
@@ -33,6 +34,7 @@ class Follower {
     this.#node = new Node(
       { nowMs: () => 0, wallMs: () => 0, timers, wire },
       {
+        createCore: createMember,
         seed: 1,
         workload: 'lin-kv',
         rywWaitMs: 100,

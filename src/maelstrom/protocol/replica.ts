@@ -10,7 +10,7 @@ import { Prng } from '../../util/prng.ts';
 import type { ProtocolDefinition } from './definition.ts';
 import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
 
-type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
+export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
 type Alarm = { readonly name: string };
 
@@ -30,6 +30,7 @@ export type ProtocolHost = NodeActorOptions & {
 
 /** Runs a user's chart behind the I/O chart. A message leaves only when all durable fields so far are on disk. */
 export class ProtocolReplica implements Replica, NodeCore {
+  readonly kind = 'protocol';
   readonly replica = this;
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();

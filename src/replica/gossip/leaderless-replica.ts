@@ -41,6 +41,7 @@ type Output =
  * because peers may remove a tombstone once this node confirms that it has stored it.
  */
 export abstract class LeaderlessReplica implements Replica {
+  readonly kind = 'conflict store';
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
   /** Emits each item that has changed, before the change is durable. */

@@ -54,6 +54,7 @@ const PINNED_SHARE = 1 / 16;
  * replicated state machine.
  */
 export class RaftReplica {
+  readonly kind = 'raft';
   readonly answers = new Subject<readonly ClientAnswer[]>();
   readonly failures = new Subject<DiskFailure>();
   /** Emits the durable-actor requests that were forwarded to this node as the leader of `term`. */
