@@ -3,7 +3,8 @@ import { basename, extname, join } from 'node:path';
 import { catalogue } from '../../machines/index.ts';
 import { isPath, loadModule } from '../host/load-module.ts';
 import { runAfterChanges } from '../host/run-after-changes.ts';
-import { machinesIn } from '../runtime/introspection/machines.ts';
+import { isProtocol } from '../maelstrom/protocol/load.ts';
+import { machinesIn, withChildMachines } from '../runtime/introspection/machines.ts';
 import { modelOf, type Subject } from '../runtime/introspection/model.ts';
 import type { OutputFile } from '../ui/charts/formats/format.ts';
 import { FORMATS } from '../ui/charts/formats/index.ts';
@@ -106,6 +107,7 @@ async function subjectsOf(names: readonly string[]): Promise<readonly Subject[]>
 async function subjectsIn(path: string): Promise<readonly Subject[]> {
   const exported = await loadModule(path);
   const machines = machinesIn(exported, basename(path, extname(path)));
+  if (isProtocol(exported.default)) return withChildMachines(machines);
   if (machines.length > 0) return machines;
   const names = Object.entries(exported).map(([name, value]) => `${name} (${typeof value})`);
   throw new UsageError(

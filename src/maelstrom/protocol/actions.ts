@@ -49,7 +49,7 @@ export function send(dest: unknown, body: unknown): unknown {
       args.enqueue.emit({ type: 'send', dest: name, body: computed } as SendEvent);
   });
   // Diagrams take their label from these fields.
-  return Object.assign(action, { type: 'actorum.send', event: body });
+  return Object.assign(action, { type: 'actorum.send', event: body, to: dest });
 }
 
 /**

@@ -17,7 +17,7 @@ export function actionText(written: unknown): string {
   if (typeof written !== 'function') return namedText(written);
   const { type, assignment, event, to, src, id, actorRef, sendId } = written as Made;
   const what = (value: unknown) => (typeof value === 'string' ? ` ${value}` : '');
-  const sent = what(typeof event === 'function' ? TYPE.exec(String(event))?.[2] : typeOf(event));
+  const sent = what(fieldText(event, 'type'));
   switch (type) {
     case 'xstate.assign':
       return typeof assignment === 'object' ? `assign ${Object.keys(assignment ?? {}).join(', ')}` : 'assign';
@@ -58,11 +58,17 @@ export function guardText(written: unknown): string {
   return functionText(written as Made) ?? 'inline guard';
 }
 
-/** The type of the event that a function returns, in its source. */
-const TYPE = /\btype:\s*(['"`])(.*?)\1/;
-
-function typeOf(event: unknown): unknown {
-  return typeof event === 'object' && event !== null ? (event as { readonly type: unknown }).type : event;
+/** A field of an object. For a function that returns the object, the literals in its source: `read_ok or error`. */
+function fieldText(written: unknown, field: string): string | undefined {
+  if (typeof written !== 'function') return typeof written === 'string' ? written : Object(written)[field];
+  const source = String(written);
+  const found = [...source.matchAll(new RegExp(`\\b${field}:\\s*(['"\`])(.*?)\\1`, 'g'))].map((match) => {
+    const start = source.slice(0, match.index);
+    return { text: match[2], depth: start.split('{').length - start.split('}').length };
+  });
+  // A deeper one belongs to a nested object.
+  const outermost = found.filter(({ depth }) => found.every((other) => other.depth >= depth));
+  return [...new Set(outermost.map(({ text }) => text))].join(' or ') || undefined;
 }
 
 /** The name of an action or guard, followed by its params. */
@@ -104,15 +110,21 @@ function functionText(made: Made): string | null {
     : shortened(source, LONGEST);
 }
 
+type Invoke = { readonly src?: unknown; readonly id?: string | undefined; readonly input?: unknown };
+
+/** The text for an invoked `rpc`, such as `rpc read to lin-kv`; null for other actors. */
+export function callText({ src, input }: Invoke): string | null {
+  if (src !== 'rpc' && Object(src).id !== 'rpc') return null;
+  const type = fieldText(Object(input).body ?? input, 'type');
+  const dest = fieldText(input, 'dest');
+  return `rpc${type ? ` ${type}` : ''}${dest ? ` to ${dest}` : ''}`;
+}
+
 /** The text for an invoked actor: its name in `setup`, or that of the function or machine in the config. */
-export function invokedText({
-  src,
-  id,
-}: {
-  readonly src: unknown;
-  readonly id?: string | undefined;
-}): string {
-  if (typeof src === 'string') return src;
+export function invokedText({ src, id, input }: Invoke): string {
+  const call = callText({ src, input });
+  if (call !== null) return call;
+  if (typeof src === 'string') return src === '(machine)' ? (id ?? src) : src;
   const { id: machine, config } = src as { readonly id?: string; readonly config?: unknown };
   const creator = typeof config === 'function' && !FIELDS.has(config.name) ? config.name : undefined;
   return id ?? machine ?? creator ?? 'actor';

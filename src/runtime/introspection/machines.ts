@@ -1,4 +1,4 @@
-import type { AnyStateMachine } from 'xstate';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { UsageError } from '../../util/usage.ts';
 
 /** A machine that a module exports, and its id; for one without an id, the name of the export. */
@@ -26,6 +26,27 @@ export function machinesIn(exports: Readonly<Record<string, unknown>>, file: str
     checkXStateVersion(value, name);
     const machine = machineOf(value);
     if (machine !== null && !found.has(machine)) found.set(machine, isNamed(machine) ? machine.id : name);
+  }
+  return [...found].map(([machine, name]) => ({ name, machine }));
+}
+
+/** These machines, and all that they name in `setup`, in `invoke` or in a `spawnChild` action, at any depth. */
+export function withChildMachines(parents: readonly Exported[]): readonly Exported[] {
+  const found = new Map(parents.map(({ name, machine }) => [machine, name]));
+  function add(name: string, logic: unknown): void {
+    const machine = machineOf(logic);
+    if (machine !== null && !found.has(machine)) found.set(machine, isNamed(machine) ? machine.id : name);
+  }
+  function visit({ config, machine, entry, exit, transitions, always = [], states }: AnyStateNode): void {
+    const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
+    const uses = [config.invoke, entry, exit, actions, Object.values(machine.implementations.actions)].flat();
+    for (const { id, src } of uses.map(Object)) add(typeof id === 'string' ? id : 'child', src);
+    for (const state of Object.values(states)) visit(state);
+  }
+  // The loop also reaches the machines that it adds.
+  for (const { implementations, root } of found.keys()) {
+    for (const [name, logic] of Object.entries(implementations.actors)) add(name, logic);
+    visit(root);
   }
   return [...found].map(([machine, name]) => ({ name, machine }));
 }

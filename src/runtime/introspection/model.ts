@@ -1,6 +1,6 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
-import { actionText, baseName, eventText, guardText, invokedText } from './labels.ts';
+import { actionText, baseName, callText, eventText, guardText, invokedText } from './labels.ts';
 import { checkXStateVersion } from './machines.ts';
 
 /** A chart as plain data, from which all drawings and pages are generated. */
@@ -263,8 +263,9 @@ function plain(value: unknown, field: string): unknown {
   if ('getInitialSnapshot' in value) return invokedText({ src: value });
   const isPlain = [Object.prototype, null].includes(Object.getPrototypeOf(value));
   if (!isPlain) return undefined;
+  const call = field === 'invoke' ? callText(value) : null;
   return Object.fromEntries(
-    Object.entries(value).flatMap(([name, inner]) => {
+    Object.entries(call === null ? value : { ...value, src: call }).flatMap(([name, inner]) => {
       // Without a transition, the state ignores the event, although an outer state may handle it.
       const copy = field === 'on' && inner === undefined ? {} : plain(inner, name);
       return copy === undefined ? [] : [[name, copy]];

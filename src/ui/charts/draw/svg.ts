@@ -50,9 +50,10 @@ export function svgOf(chart: ChartModel, scene: Scene): string {
   const { root, title, isOverview } = chart;
   const spans = legendOf(chart);
   const below = spans.length === 0 ? 0 : LEGEND_HEIGHT;
-  // `xml:space` is for programs that do not support the style `white-space`.
-  const [width, height] = [n(scene.width + 2 * MARGIN), n(scene.height + 2 * MARGIN + below)];
   const legend = { spans, indent: 0, width: measure(spans) };
+  const right = Math.max(scene.width, legend.width);
+  // `xml:space` is for programs that do not support the style `white-space`.
+  const [width, height] = [n(right + 2 * MARGIN), n(scene.height + 2 * MARGIN + below)];
   const all = withInner(root);
   const [frames, boxes] = [all.filter(hasInner), all.filter((state) => !hasInner(state))];
   const framed = isOverview ? frames.filter((state) => state !== root) : frames;
@@ -70,7 +71,7 @@ export function svgOf(chart: ChartModel, scene: Scene): string {
         `<g class="${depthOf(state)}" data-text="${escaped(state.id)}">\n${textOf(scene, state)}\n</g>`,
     ),
     ...boxes.map((state) => stateOf(scene, state, [textOf(scene, state)])),
-    ...(below === 0 ? [] : [lineOf(legend, scene.width, scene.height + LEGEND_HEIGHT, 'end')]),
+    ...(below === 0 ? [] : [lineOf(legend, right, scene.height + LEGEND_HEIGHT, 'end')]),
     '</svg>',
     '',
   ].join('\n');
