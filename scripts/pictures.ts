@@ -1,7 +1,8 @@
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
 import { fromPromise } from 'xstate';
@@ -14,8 +15,8 @@ import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.t
 /**
  * Creates the pictures in docs/report and docs/learn, and of the live view from runs of the built program:
  * `npm run pictures`. The reports show real processes, so they differ slightly each time. The live view shows
- * a simulation. `npm run pictures -- learn` creates only those in docs/learn, `-- console` those of the console, and
- * `-- play` those of the playground.
+ * a simulation. `npm run pictures -- learn` creates only those in docs/learn, `-- console` those of the console,
+ * `-- debugger` that of a protocol, and `-- play` those of the playground.
  */
 
 const RUN =
@@ -48,6 +49,7 @@ try {
   if (only === undefined || only === 'learn') await shootLessons();
   if (only === undefined || only === 'console') await shootConsole();
   if (only === undefined || only === 'play') await shootPlay();
+  if (only === undefined || only === 'debugger') await shootDebugger();
   if (only === undefined) {
     const run = await open(reportOf(RUN), 1040, 1);
     await shoot(run, '[data-panel="elections"]', 'run.png');
@@ -122,6 +124,24 @@ async function shootLiveView(): Promise<void> {
   const page = await open(`${pathToFileURL(html).href}#t=${(atMs + 30) / 1000}`, 940, 2);
   await page.waitForSelector('.crown');
   await shootTop(page, 'docs/inspect.png');
+}
+
+async function shootDebugger(): Promise<void> {
+  const args = ['dist/actorum.js', 'check', 'examples/protocols/two-phase-commit.ts', '--inspect'];
+  const check = spawn(process.execPath, args, { env: { ...process.env, BUG: '1' } });
+  try {
+    for await (const line of createInterface(check.stderr)) {
+      const url = /available at (\S+);/.exec(line)?.[1];
+      if (url === undefined) continue;
+      const page = await open(url, 1440, 1);
+      await page.waitForSelector('.tall .drawing .taken');
+      await page.screenshot({ path: 'docs/debugger.png', clip: { x: 0, y: 0, width: 1440, height: 785 } });
+      return;
+    }
+    throw new Error('the check has opened no page');
+  } finally {
+    check.kill();
+  }
 }
 
 /** Orders of three days. The payment provider gives no receipt for some, and the machine then throws. */

@@ -282,7 +282,7 @@ async function checkProtocol(
     const { nodes } = search.reactions.cluster;
     const observers = await openObservers(
       watched,
-      { ran: 'sim', command, seed: 0, nodes, time: 'virtual' },
+      { ran: 'check', command, seed: 0, nodes, time: 'virtual' },
       warn,
     );
     recordTrace(search.model, conclusion.counterexample, text.slice(0, text.indexOf('\n')), observers.sink);

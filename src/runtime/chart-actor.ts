@@ -86,6 +86,8 @@ export type ActorStep = {
   /** The chart itself, if it is one of the user's machines. */
   readonly machine?: AnyStateMachine;
   readonly event: { readonly type: string };
+  /** In a user's protocol: whether no transition was enabled for the event. */
+  readonly isIgnored?: boolean;
   /** The snapshot of the last step that observers saw; null for the first one. */
   readonly before: unknown;
   readonly snapshot: unknown;

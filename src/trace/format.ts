@@ -15,7 +15,7 @@ export type TraceHeader = {
   /** The name and the version of the program that wrote the trace. */
   readonly program: string;
   /** The command that produced the trace. */
-  readonly ran: 'node' | 'serve' | 'sim' | 'test';
+  readonly ran: 'check' | 'node' | 'serve' | 'sim' | 'test';
   /** The command line that repeats the run, as far as it can be repeated. */
   readonly command: string;
   readonly seed: number;
@@ -33,6 +33,9 @@ export type TraceHeader = {
 
 /** A state value of XState: the key of a state, or nested keys. */
 export type StateValue = string | { readonly [key: string]: StateValue | undefined };
+
+/** A value in a context that a step has changed. An added one has no `from`, and a removed one no `to`. Bounded. */
+export type Edit = { readonly path: readonly string[]; readonly from?: Json; readonly to?: Json };
 
 /** An actor has handled an event. */
 export type StepRecord = {
@@ -54,8 +57,12 @@ export type StepRecord = {
    * none.
    */
   readonly changed?: { readonly [field: string]: Json };
+  /** In a user's protocol: what has changed within those fields. */
+  readonly edits?: readonly Edit[];
   /** The effects that the chart emitted, in order; absent when there were none. Bounded. */
   readonly effects?: readonly { readonly type: string; readonly [field: string]: Json }[];
+  /** In a user's protocol: no transition was enabled for the event. */
+  readonly ignored?: true;
   /** The actor has reached a final state, and no longer exists. */
   readonly ended?: true;
 };
@@ -114,6 +121,9 @@ export type FaultRecord = {
   /** A description for people. */
   readonly text: string;
 };
+
+/** A remark of the model checker, such as a choice that it has made. */
+export type NoteRecord = { readonly kind: 'note'; readonly t: number; readonly text: string };
 
 /** The nodes of the cluster, when the header could not contain them. */
 export type ClusterRecord = {
@@ -176,6 +186,7 @@ export type TraceRecord =
   | ReceiveRecord
   | LostRecord
   | FaultRecord
+  | NoteRecord
   | ClusterRecord
   | ChartRecord
   | VerdictRecord
@@ -189,6 +200,14 @@ export type TraceSink = (record: TraceRecord) => boolean;
 
 /** Maelstrom's services. They send and receive messages, and are neither nodes nor clients. */
 export const SERVICE_NAMES: readonly string[] = ['lin-kv', 'seq-kv', 'lww-kv', 'lin-tso'];
+
+/** A check has no clock, so `t` is the number of the step times this. */
+export const CHECK_STEP_MS = 100;
+
+/** Whether an actor belongs to a user's protocol: the root `node`, or a child such as `node/key x`. */
+export function isProtocolActor(actor: string): boolean {
+  return actor === 'node' || actor.startsWith('node/');
+}
 
 /** The name of a node before it gets `init`. */
 export const NAMELESS = '?';

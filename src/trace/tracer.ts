@@ -1,14 +1,16 @@
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { definitionOf } from '../runtime/introspection/model.ts';
-import { bounded, boundedFields } from './bound.ts';
-import type {
-  ClusterRecord,
-  FaultRecord,
-  LostRecord,
-  StateValue,
-  StepRecord,
-  TraceSink,
-  VerdictRecord,
+import { hash } from '../util/hash.ts';
+import { bounded, boundedFields, listEdits, pathsBelow } from './bound.ts';
+import {
+  type ClusterRecord,
+  type FaultRecord,
+  isProtocolActor,
+  type LostRecord,
+  type StateValue,
+  type StepRecord,
+  type TraceSink,
+  type VerdictRecord,
 } from './format.ts';
 
 type Fields = { readonly [field: string]: unknown };
@@ -30,8 +32,8 @@ export class Tracer {
   readonly #nowMs: () => number;
   /** The actors whose whole context was recorded. Their later records contain only the changes. */
   readonly #known = new Set<string>();
-  /** The user's machines whose definitions were recorded. */
-  readonly #defined = new Set<object>();
+  /** The ids under which the definitions of the user's machines were recorded. */
+  readonly #charts = new WeakMap<object, string>();
   #nextId = 1;
 
   /** @param nowMs milliseconds since the run began, virtual or real */
@@ -41,11 +43,9 @@ export class Tracer {
   }
 
   /** Records that an actor of `node` has handled an event. */
-  step(node: string, { actor, chart, machine, event, before, snapshot, effects }: ActorStep): void {
-    if (machine !== undefined && !this.#defined.has(machine)) {
-      this.#defined.add(machine);
-      this.chart(chart, JSON.stringify(definitionOf(machine)));
-    }
+  step(node: string, step: ActorStep): void {
+    const { actor, event, before, snapshot, effects } = step;
+    const chart = this.#define(step);
     const { value, context, status } = snapshot as Snapshot;
     const name = `${node} ${actor}`;
     const known = this.#known.has(name) ? (before as Snapshot | null) : null;
@@ -57,10 +57,11 @@ export class Tracer {
       chart,
       event: boundedFields(event) as StepRecord['event'],
       state: value,
-      ...contextOf(known, context),
+      ...contextOf(known, context, isProtocolActor(actor)),
       ...(effects.length === 0
         ? {}
         : { effects: effects.map((effect) => boundedFields(effect)) as StepRecord['effects'] & object }),
+      ...(step.isIgnored && status === 'active' && { ignored: true }),
       ...(status === 'active' ? {} : { ended: true }),
     });
     if (this.#known.size >= MAX_KNOWN) this.#known.clear();
@@ -111,6 +112,19 @@ export class Tracer {
     this.#sink({ kind: 'verdict', t: this.#t(), verdict, text, ...lost });
   }
 
+  /** Records the definition of a user's machine at its first step. Returns the id of the chart. */
+  #define({ actor, chart, machine }: ActorStep): string {
+    if (machine === undefined) return chart;
+    const known = this.#charts.get(machine);
+    if (known !== undefined) return known;
+    const definition = JSON.stringify(definitionOf(machine));
+    // Child machines may have the same id, or none. Unlike a counter, a hash is the same in every process.
+    const id = actor.startsWith('node/') ? `${chart} ${hash(0, definition).toString(36)}` : chart;
+    this.#charts.set(machine, id);
+    this.chart(id, definition);
+    return id;
+  }
+
   #newId(): number {
     this.#nextId += 1;
     return this.#nextId - 1;
@@ -134,15 +148,19 @@ function boundedBody(body: Typed): StepRecord['event'] {
  * The whole context for the first record, otherwise the changed fields. Charts never change a context in place, so an
  * unchanged field is the same object.
  */
-function contextOf(before: Snapshot | null, context: Fields): Pick<StepRecord, 'context' | 'changed'> {
-  if (before === null) return { context: boundedFields(context) };
+function contextOf(
+  before: Snapshot | null,
+  context: Fields,
+  withEdits: boolean,
+): Pick<StepRecord, 'context' | 'changed' | 'edits'> {
+  if (before === null) return { context: boundedFields(context ?? {}) };
   if (before.context === context) return {};
-  const changed: { [field: string]: ReturnType<typeof bounded> } = {};
-  let any = false;
-  for (const name in context) {
-    if (before.context[name] === context[name]) continue;
-    changed[name] = bounded(context[name]);
-    any = true;
-  }
-  return any ? { changed } : {};
+  const names = Object.keys(context).filter((name) => before.context[name] !== context[name]);
+  if (names.length === 0) return {};
+  const edits = withEdits
+    ? names.flatMap((name) => listEdits(name, before.context[name], context[name]))
+    : [];
+  const paths = edits.map(({ path }) => path);
+  const changed = names.map((name) => [name, bounded(context[name], pathsBelow(paths, name))]);
+  return { changed: Object.fromEntries(changed), ...(edits.length > 0 && { edits }) };
 }

@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import type { FaultRecord, StateValue, StepRecord, TraceRecord, VerdictRecord } from './format.ts';
+import type { Edit, FaultRecord, StateValue, StepRecord, TraceRecord, VerdictRecord } from './format.ts';
 
 /** The state of the cluster at one record of a trace: every node, and the state and context of every actor. */
 export type World = {
@@ -32,6 +32,10 @@ export type ActorView = {
   /** The state before the latest event. */
   readonly from: StateValue;
   readonly context: { readonly [field: string]: Json };
+  /** What the latest event has changed, in a user's protocol. */
+  readonly edits?: readonly Edit[];
+  /** The latest event has enabled no transition. */
+  readonly ignored?: true;
   /** The type of the latest event, and its time. */
   readonly event: string;
   readonly t: number;
@@ -80,28 +84,39 @@ export function apply(world: World, record: TraceRecord): void {
 
 function applyStep(world: World, record: StepRecord): void {
   const { actors } = nodeIn(world, record.node);
-  const { actor, chart, state, event, t, context, changed } = record;
+  const { actor, ended } = record;
   const known = actors.get(actor);
   actors.delete(actor);
-  if (record.ended) return;
-  actors.set(actor, {
+  // Properties still read the root of a protocol in its final state.
+  if (ended && actor !== 'node') return;
+  actors.set(actor, actorAfter(record, known));
+  if (actors.size > MAX_ACTORS) forgetOne(actors);
+}
+
+/** @param known the actor before the step */
+export function actorAfter(record: StepRecord, known: ActorView | undefined): ActorView {
+  const { chart, state, event, t, context, changed } = record;
+  // One message may cause several events, of which the last changes nothing.
+  const edits = record.edits ?? (known?.t === t ? known.edits : undefined);
+  return {
     chart,
     state,
     from: known?.state ?? state,
     context: context ?? { ...known?.context, ...changed },
+    ...(edits && { edits }),
+    ...(record.ignored && { ignored: true }),
     event: event.type,
     t,
-  });
-  if (actors.size > MAX_ACTORS) forgetOne(actors);
+  };
 }
 
 /**
- * Removes one register, session or other actor of which there are many. The main actors of a node have no space in
- * their names, and are kept.
+ * Removes one register, session or other actor of which there are many. The main actors of a node have no space or
+ * slash in their names, and are kept.
  */
 function forgetOne(actors: Map<string, ActorView>): void {
   for (const name of actors.keys()) {
-    if (!name.includes(' ')) continue;
+    if (!/[ /]/.test(name)) continue;
     actors.delete(name);
     return;
   }

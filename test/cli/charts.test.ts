@@ -10,7 +10,6 @@ import { chartsCommand } from '../../src/cli/charts.ts';
 import { modelOf } from '../../src/runtime/introspection/model.ts';
 import { FORMATS } from '../../src/ui/charts/formats/index.ts';
 import { inWords, UsageError } from '../../src/util/usage.ts';
-import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -172,10 +171,7 @@ describe('every format', () => {
 });
 
 it('draws the child machines of a protocol, and names their messages', async () => {
-  const { stdout } = await runCommand(chartsCommand, [
-    'test/ui/inspect/counter.mjs',
-    'examples/protocols/lww.ts',
-  ]);
+  const stdout = await run('test/ui/inspect/counter.mjs', 'examples/protocols/lww.ts');
   expect(stdout.match(/stateDiagram/g)).toHaveLength(5);
   for (const label of ['rpc read to lin-kv', 'rpc write to lin-kv', 'reply error or kv_read_ok'])
     expect(stdout).toContain(label);

@@ -1,3 +1,4 @@
+import { range } from 'd3-array';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { append, compact, emptyLog, keepThrough } from '../../machines/raft/log.ts';
@@ -45,7 +46,7 @@ describe('bounded', () => {
 
   it('says what it has omitted', () => {
     expect(bounded('x'.repeat(5000))).toBe(`${'x'.repeat(160)}… (5000 characters)`);
-    expect(bounded(Array.from({ length: 100 }, (_, i) => i))).toEqual([0, 1, 2, 3, 4, 5, 6, 7, '… 92 more']);
+    expect(bounded(range(100))).toEqual(['… 68 more', ...range(68, 100)]);
     const wide = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`f${i}`, i]));
     expect(boundedFields(wide)['…']).toBe('18 more fields');
   });

@@ -59,7 +59,7 @@ type Member = {
   readonly path: string;
   timers: Set<string>;
   snapshot: unknown;
-  transition: (ActorStep & { snapshot: unknown; effects: SendEvent[] }) | null;
+  transition: (ActorStep & { snapshot: unknown; effects: SendEvent[]; isIgnored: boolean }) | null;
   call: string | null;
 };
 
@@ -260,7 +260,7 @@ export class NodeActor {
       case '@xstate.microstep':
         this.#options.reached?.add(inspected.event.type);
         for (const { source } of inspected._transitions) this.#options.reached?.add(source);
-        return this.#beginTransition(actor, inspected.event);
+        return this.#beginTransition(actor, inspected.event, inspected._transitions.length === 0);
       case '@xstate.snapshot':
         return this.#endTransition(actor, inspected.snapshot as AnyMachineSnapshot);
     }
@@ -305,6 +305,9 @@ export class NodeActor {
   #unregister(actor: AnyActorRef): void {
     const member = this.#members.get(actor);
     if (member === undefined) return;
+    // XState reports no transition for a machine that has thrown.
+    if (actor.getSnapshot().status === 'error' && 'root' in (actor as AnyActor).logic)
+      this.#beginTransition(actor as AnyActor, { type: 'xstate.error' });
     this.#endTransition(actor, actor.getSnapshot());
     for (const name of member.timers) this.#clearTimer(name);
     if (member.call !== null) this.calls.delete(member.call);
@@ -324,14 +327,24 @@ export class NodeActor {
     }
   }
 
-  #beginTransition(actor: AnyActor, event: AnyEventObject): void {
+  #beginTransition(actor: AnyActor, event: AnyEventObject, isIgnored = false): void {
     const member = this.#members.get(actor);
+    if (member?.transition) member.transition.isIgnored &&= isIgnored;
     if (member === undefined || member.transition !== null) return;
     const machine: AnyStateMachine = actor.logic;
     const { path, snapshot: before } = member;
     // The suffix separates it from our own charts, such as "raft".
     const chart = `${machine.id} ${path === ROOT ? 'node' : 'child'}`;
-    member.transition = { actor: path, chart, machine, event, before, snapshot: before, effects: [] };
+    member.transition = {
+      actor: path,
+      chart,
+      machine,
+      event,
+      before,
+      snapshot: before,
+      effects: [],
+      isIgnored,
+    };
     if ((this.#step as Step).transitions.push(member.transition) > MAX_EVENTS)
       this.#fail('has actors that send events to each other without end');
   }

@@ -60,5 +60,5 @@ export { findNodes } from './cluster.ts';
 
 /** Whether a run can contain machines of the user, which the page must draw itself. */
 function hasOwnCharts({ ran, command }: TraceHeader): boolean {
-  return ran === 'serve' || /--(actors|protocol)\b/.test(command);
+  return ran === 'serve' || ran === 'check' || /--(actors|protocol)\b/.test(command);
 }

@@ -13,7 +13,7 @@ import {
   type TraceSink,
 } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { type ActorView, apply, copyOf, emptyWorld, type World } from '../../trace/world.ts';
+import { type ActorView, actorAfter, apply, copyOf, emptyWorld, type World } from '../../trace/world.ts';
 
 /** These charts have a new actor for each request. They would bury the other actors in the visualizer. */
 const CHARTS_OF_REQUESTS: ReadonlySet<string> = new Set(['request', 'ryw-read']);
@@ -208,7 +208,9 @@ class Translator {
     { send: (event) => this.#messages.push(JSON.stringify(event)) },
     {
       serialize: (event) =>
-        event.type === '@xstate.actor' ? { ...event, definition: this.#definition } : event,
+        event.type === '@xstate.actor'
+          ? { ...event, definition: this.#definition, parentId: parentOf(event.sessionId) }
+          : event,
     },
   );
 
@@ -249,16 +251,18 @@ class Translator {
     return messages;
   }
 
-  #step({ node, actor, chart, event, state, context, changed, ended }: StepRecord): void {
+  #step(record: StepRecord): void {
+    const { node, actor, chart, event, ended } = record;
     const sessionId = `${node} ${actor}`;
-    const before = this.#world.nodes.get(node)?.actors.get(actor);
-    const after = { state, context: context ?? { ...before?.context, ...changed } };
+    const after = actorAfter(record, this.#world.nodes.get(node)?.actors.get(actor));
     const snapshot = snapshotOf(after, ended ? 'done' : 'active');
     this.#announce(sessionId, chart, snapshot);
     // A message between nodes comes from the actor of the same name.
-    const source = `${event.from} ${actor}`;
+    const source = `${event.src ?? event.from} ${actor}`;
     this.#inspector.event(sessionId, event, this.#announced.has(source) ? { source } : {});
     this.#inspector.snapshot(sessionId, snapshot, { event });
+    // A later child may have the same name and another chart.
+    if (ended) this.#announced.delete(sessionId);
   }
 
   #stopActors(node: string): void {
@@ -274,6 +278,11 @@ class Translator {
     this.#definition = this.#world.charts[chart] ?? this.#definitions.get(chart);
     this.#inspector.actor(sessionId, snapshot);
   }
+}
+
+/** The parent of a protocol's child: `n1 node` for `n1 node/key x`. */
+function parentOf(sessionId: string): string | undefined {
+  return /^\S+ node(\/.*)?(?=\/)/.exec(sessionId)?.[0];
 }
 
 type Snapshot = ReturnType<typeof snapshotOf>;

@@ -14,8 +14,8 @@ export type Diagram = {
   /** Entries with equal times keep their order. */
   readonly entries: readonly (Message | Note)[];
   readonly formatTime: (timeMs: number) => string;
-  /** The available room in pixels. The earliest rows are left out, and texts are shortened. */
-  readonly room?: { readonly width: number; readonly height: number };
+  /** The height of a view that scrolls sideways, in pixels. The earliest rows are left out, and texts stay whole. */
+  readonly viewHeight?: number;
 };
 
 type Entry = {
@@ -53,21 +53,17 @@ const TIMES_WIDTH = 70;
 const LETTER_WIDTH = 7.3;
 const LANE_WIDTH = 46;
 const MAX_NAME_LETTERS = 7;
-/** A narrow room gets longer texts than it can show. */
-const MIN_LETTERS = 32;
 const MAX_LETTERS = 96;
 
 const STROKE = { fill: 'none', stroke: 'currentColor', 'stroke-width': 1.4 };
 const DASHES = '4 3';
 
-export function drawLamport({ lanes, entries, formatTime, room }: Diagram): Drawing {
+export function drawLamport({ lanes, entries, formatTime, viewHeight }: Diagram): Drawing {
   const right = TIMES_WIDTH + lanes.length * LANE_WIDTH;
   const x = (lane: string) => TIMES_WIDTH + (lanes.indexOf(lane) + 0.5) * LANE_WIDTH;
   const y = (index: number) => HEAD_HEIGHT + (index + 0.5) * ROW_HEIGHT;
-  const { width: roomWidth = Infinity, height: roomHeight = Infinity } = room ?? {};
-  const maxRows = Math.max(1, Math.floor((roomHeight - y(0)) / ROW_HEIGHT));
-  const fittingLetters = Math.floor((roomWidth - right - 10) / LETTER_WIDTH);
-  const maxLetters = Math.max(MIN_LETTERS, Math.min(MAX_LETTERS, fittingLetters));
+  const maxRows = Math.max(1, Math.floor(((viewHeight ?? Infinity) - y(0)) / ROW_HEIGHT));
+  const maxLetters = viewHeight === undefined ? MAX_LETTERS : Infinity;
   const rows = listRows(entries).slice(-maxRows);
   const labels = rows.map(({ entry, isArrival }) =>
     shortened(isArrival && 'from' in entry ? entry.arrivalWords : entry.words, maxLetters),

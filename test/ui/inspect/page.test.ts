@@ -184,7 +184,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
       await page.keyboard.press('End');
       await page.getByRole('searchbox').fill('partition');
-      await page.locator('.events-panel li.fault button').last().click();
+      await page.locator('.events-panel li.fault button').first().click();
       // This is the partitioned leader. On a busy machine, the page may have opened later and never shown it as
       // the leader.
       await expect.poll(async () => (await litLeaders(page)).length, SOON).toBe(1);
@@ -391,6 +391,32 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await page.close();
     },
   );
+
+  it("steps through a protocol's counterexample, with its children and changes on the first screen", async () => {
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    const seen = watch(page);
+    const expectTexts = (selector: string) =>
+      expect.poll(() => page.locator(selector).allTextContents(), SOON);
+    await page.goto(await show('check', 'test/ui/inspect/counter.mjs', '--nodes', '1', '--inspect'));
+    await expectTexts('.failure h2').toEqual(['Does not hold: ids differ']);
+    await expectTexts('[data-field="issued"] dd').toEqual([
+      expect.stringMatching(/70 more, 71, .* 101, 101 ]$/),
+    ]);
+    await expectTexts('.contexts dd mark').toEqual(['101']);
+    await expectTexts('[data-actor] b').toEqual(['n1', 'n1/idler']);
+    expect((await page.locator('.contexts dd mark').boundingBox())?.y).toBeLessThan(800);
+
+    await page.getByRole('button', { name: 'to c1: generate_ok { id: 101 }' }).click();
+    await expectTexts('.chosen .title').toEqual([expect.stringMatching(/^n1\/c1.*ended at step \d+$/)]);
+    await expectTexts('.drawing .taken').toEqual([expect.stringContaining('done')]);
+    await expectTexts('.drawing [data-state$=".writing"]').toEqual([
+      expect.stringContaining('rpc write to lin-kv'),
+    ]);
+    await page.locator('[data-actor="node/idler"] button').click();
+    await expectTexts('.drawing .active').toEqual([expect.stringContaining('idle')]);
+    expect(seen.errors).toEqual([]);
+    await page.close();
+  });
 
   it('opens a trace with the file picker, and steps from event to event', async () => {
     const { trace, url } = recorded();

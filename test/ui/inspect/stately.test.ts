@@ -106,6 +106,19 @@ function replay(messages: readonly Message[]) {
 const announced = (messages: readonly Message[] = []) =>
   messages.filter(({ type }) => type === '@xstate.actor').map(({ sessionId }) => sessionId);
 
+it('announces the children of a protocol with their parent and their own charts', async () => {
+  const { url, connections } = await listen(0);
+  const options =
+    '--protocol test/ui/inspect/counter.mjs --seed 1 --time-limit 1 --node-count 1 --nemesis none';
+  await runCommand(simCommand, [...options.split(' '), '--inspect-url', url]);
+  await expect
+    .poll(() => Object.values(replay(connections.flat())), PATIENT)
+    .toContainEqual(expect.objectContaining({ status: 'done', value: 'done' }));
+  expect(connections.flat()).toContainEqual(
+    expect.objectContaining({ sessionId: 'n1 node/idler', parentId: 'n1 node' }),
+  );
+});
+
 describe('a node with --inspect-url', () => {
   it("shows its role, sessions and registers to the library's server and receiver, also to a late one", async () => {
     const port = await findFreePort();

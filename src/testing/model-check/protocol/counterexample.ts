@@ -1,12 +1,12 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
-import type { TraceSink } from '../../../trace/format.ts';
+import { CHECK_STEP_MS, type TraceSink } from '../../../trace/format.ts';
 import { Tracer } from '../../../trace/tracer.ts';
 import { isSame } from '../digest.ts';
 import type { Miss } from './calm-run.ts';
 import type { Beginning, Local, ProtocolModel, Transition, World } from './model.ts';
-import type { Message, Process } from './processes.ts';
+import { type Message, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
 import type { Path } from './search.ts';
 
@@ -139,45 +139,114 @@ export function tallyMessages({ beginning, transitions }: Run) {
   return { duplicates, undelivered: undelivered.filter(({ dest }) => !isClient(dest)) };
 }
 
-/** A check has no time, so a recorded trace gives each step this long. */
-const STEP_MS = 10;
-
-/** Plays a counterexample on new actors, and records it for the inspector. */
+/** Plays a counterexample on new actors, and records it for the inspector. Its steps are numbered as in the terminal. */
 export function recordTrace(
   model: ProtocolModel,
   found: Counterexample,
   verdict: string,
   sink: TraceSink,
 ): void {
-  let nowMs = 0;
-  const tracer = new Tracer(sink, () => nowMs);
-  const processes: Process[] = [];
-  const ids = new Map<Message, number>();
-  const { history, calm, loop } = listHappenings(found);
-  const later = [...history.filter(({ cause }) => cause.type !== 'start'), ...calm, ...loop];
+  const { run, miss } = found;
+  const { calm, loop } = listHappenings(found);
+  const recorder = new Recorder(model, sink);
+  const isQueued = (message: Message, { locals }: World) =>
+    locals[model.indexOf(message.dest)]?.queue.includes(message);
+  for (const start of run.beginning.starts) recorder.play(happeningOf(start));
+  let { world } = run.beginning;
+  for (const [index, transition] of run.transitions.entries()) {
+    world = run.worlds[index + 1] as World;
+    recorder.play(happeningOf(transition));
+    recorder.lose((message) => !isQueued(message, world) && !world.duplicable.has(message));
+  }
+  if (miss !== null) {
+    recorder.lose((message) => model.mayLose(message) || !isQueued(message, world));
+    recorder.announce(
+      'The faults end. From here on, messages arrive promptly, and timers fire when they are due.',
+    );
+    for (const happening of calm) recorder.play(happening);
+    if (loop.length > 0) recorder.announce('The loop begins.');
+    for (const happening of loop) recorder.play(happening);
+    if (loop.length > 0) recorder.announce('The loop ends, and repeats forever.');
+    else if (miss.loopStart !== null) recorder.announce('Nothing more can happen.');
+    else if (calm.length < miss.steps.length) recorder.announce(`And so on, for ${miss.steps.length} steps.`);
+  }
+  const t = recorder.nowMs;
+  const diagnosis = { summary: [verdict], nodes: [], index: null, t, steps: [] };
+  sink({ kind: 'verdict', t, verdict: 'illegal', text: verdict, diagnosis });
+}
 
-  function perform(node: string, reaction: Reaction): void {
-    const { before, input, sent } = reaction;
-    if (input.type === 'start') processes[before.process] = model.reactions.createProcess(before);
-    const step = withoutConsole(() => processes[before.process]?.step(input, repeatChoices(reaction)));
-    for (const transition of step?.transitions ?? []) tracer.step(node, transition);
-    for (const message of sent) {
-      ids.set(message, tracer.sent(message.src, message.dest, message.body));
-      if (isClient(message.dest)) tracer.received(ids.get(message) as number);
-    }
+class Recorder {
+  nowMs = 0;
+  readonly #model: ProtocolModel;
+  readonly #sink: TraceSink;
+  readonly #tracer: Tracer;
+  readonly #processes: Process[] = [];
+  readonly #down = new Set<string>();
+  /** By their ids in the trace. Equal messages are one object, so a message may have several. */
+  readonly #inFlight = new Map<number, Message>();
+  readonly #delivered = new Map<Message, number>();
+
+  constructor(model: ProtocolModel, sink: TraceSink) {
+    this.#model = model;
+    this.#sink = sink;
+    this.#tracer = new Tracer(sink, () => this.nowMs);
   }
 
-  for (const happening of [...found.run.beginning.starts.map(happeningOf), ...later]) {
-    const { cause, reaction } = happening;
-    const { actor } = toStep(model, happening);
-    if (cause.type !== 'start') nowMs += STEP_MS;
-    if (cause.type === 'message')
-      tracer.received(ids.get(cause) ?? tracer.sent(cause.src, cause.dest, cause.body));
+  play(happening: Happening): void {
+    const { cause, reaction, choices } = happening;
+    const { actor } = toStep(this.#model, happening);
+    if (cause.type !== 'start' || choices.length > 0) this.nowMs += CHECK_STEP_MS;
+    if (cause.type === 'message') this.#deliver(cause);
     if (cause.type === 'crash') {
-      tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
-      if (cause.restarts) tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
+      this.#tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
+      if (cause.restarts) this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
+      else this.#down.add(actor);
     }
-    if (reaction?.error === null) perform(actor, reaction);
+    // The choice of a service shows in its reply.
+    for (const { source, value } of choices)
+      if (source in READINGS) this.#note(`${source} returns ${value} at ${actor}.`);
+    if (reaction !== null) this.#react(actor, reaction);
+    this.lose(({ dest }) => this.#down.has(dest));
   }
-  tracer.verdict('illegal', verdict);
+
+  lose(isLost: (message: Message) => boolean): void {
+    for (const [id, message] of this.#inFlight) {
+      if (!isLost(message)) continue;
+      this.#inFlight.delete(id);
+      this.#tracer.lost(id, this.#down.has(message.dest) ? 'down' : 'loss');
+    }
+  }
+
+  /** Adds a note between two steps. */
+  announce(text: string): void {
+    this.nowMs += 1;
+    this.#note(text);
+  }
+
+  #note(text: string): void {
+    this.#sink({ kind: 'note', t: this.nowMs, text });
+  }
+
+  /** A message that is not in flight is a duplicate, or else the request of a client. */
+  #deliver(message: Message): void {
+    const [oldest] = [...this.#inFlight].find(([, one]) => one === message) ?? [];
+    const id =
+      oldest ?? this.#delivered.get(message) ?? this.#tracer.sent(message.src, message.dest, message.body);
+    this.#inFlight.delete(id);
+    this.#delivered.set(message, id);
+    this.#tracer.received(id);
+  }
+
+  #react(node: string, reaction: Reaction): void {
+    const { before, input, sent, error } = reaction;
+    if (error !== null) return this.#note(error);
+    if (input.type === 'start') this.#processes[before.process] = this.#model.reactions.createProcess(before);
+    const step = withoutConsole(() => this.#processes[before.process]?.step(input, repeatChoices(reaction)));
+    for (const transition of step?.transitions ?? []) this.#tracer.step(node, transition);
+    for (const message of sent) {
+      const id = this.#tracer.sent(message.src, message.dest, message.body);
+      if (isClient(message.dest)) this.#tracer.received(id);
+      else this.#inFlight.set(id, message);
+    }
+  }
 }

@@ -1,10 +1,11 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { Cards } from './cards.tsx';
 import { Chart } from './chart.tsx';
 import { whenDrawn } from './charts.ts';
 import { Context, RecordText } from './context.tsx';
+import { Debugger } from './debugger.tsx';
 import { Events } from './events.tsx';
-import { Throttled } from './frames.tsx';
+import { Throttled, useMoves } from './frames.tsx';
 import { Bar } from './header.tsx';
 import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
@@ -22,6 +23,17 @@ type AppProps = {
 /** The page of `actorum inspect`. */
 export function App({ recording, player, stopListening }: AppProps) {
   const props = usePlayback(recording, player);
+  // The layout depends on the kind of run, which only its records tell.
+  useMoves(
+    useMemo(
+      () => ({
+        get version() {
+          return Number(recording.picture.runsUserProtocol);
+        },
+      }),
+      [recording],
+    ),
+  );
   const open = (file: File) => {
     stopListening();
     props.setView({ node: null, actor: null });
@@ -41,7 +53,7 @@ export function App({ recording, player, stopListening }: AppProps) {
       <Throttled player={player} class="top">
         {() => <Bar recording={recording} open={open} />}
       </Throttled>
-      <Run {...props} />
+      {recording.picture.runsUserProtocol ? <Debugger {...props} /> : <Run {...props} />}
     </div>
   );
 }

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { type ActorView, activeIds, type World } from '../../../trace/world.ts';
-import { drawingOf, isBeingDrawn } from './charts.ts';
+import { drawingOf, isBeingDrawn, sizeOf } from './charts.ts';
 import { useSize } from './frames.tsx';
 import { stateText } from './labels.ts';
 import type { SetView } from './view.ts';
@@ -18,10 +18,13 @@ type ChartProps = {
   readonly name: string;
   readonly actor: ActorView | undefined;
   readonly setView: SetView;
+  readonly scales?: DrawingProps['scales'];
+  /** More controls for the header. */
+  readonly children?: ComponentChildren;
 };
 
 /** The chart of an actor. The active states and the transition of the latest event are highlighted. */
-export function Chart({ world, node, name, actor, setView }: ChartProps) {
+export function Chart({ world, node, name, actor, setView, scales = SCALES, children }: ChartProps) {
   const [zoom, setZoom] = useState(1);
   const drawing = actor === undefined ? null : drawingOf(actor.chart, world.charts[actor.chart]);
   const actors = actorsIn(world);
@@ -47,12 +50,13 @@ export function Chart({ world, node, name, actor, setView }: ChartProps) {
         </select>
         <span class="quiet">{actor === undefined ? '' : stateText(actor.chart, actor.state)}</span>
         <span class="grow" />
+        {children}
         <Zoom zoom={zoom} setZoom={setZoom} />
       </header>
       {drawing === null ? (
         <p class="empty">{absenceText(world, actor)}</p>
       ) : (
-        <Drawing svg={drawing.svg} actor={actor} zoom={zoom} />
+        <Drawing svg={drawing.svg} actor={actor} zoom={zoom} scales={scales} />
       )}
     </section>
   );
@@ -75,7 +79,7 @@ type DrawingProps = {
   /** It is safe to embed: it was made from the chart, with all texts escaped. */
   readonly svg: string;
   /** The actor whose states and latest transition are highlighted. */
-  readonly actor?: Pick<ActorView, 'chart' | 'state' | 'from' | 'event'> | undefined;
+  readonly actor?: Pick<ActorView, 'chart' | 'state' | 'from' | 'event' | 'ignored'> | undefined;
   readonly zoom: number;
   /** The height into which it is made to fit, in pixels; by default that of its element. */
   readonly height?: number;
@@ -88,8 +92,12 @@ type DrawingProps = {
 /** The drawing of a chart, made to fit. It scrolls to the innermost active state. */
 export function Drawing({ svg, actor, zoom, height, scales = SCALES, children }: DrawingProps) {
   const { ref: scroller, size } = useSize<HTMLDivElement>();
-  const [, wide = 1, high = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(svg) ?? []).map(Number);
-  const fitting = Math.min(scales[1], (size.width - 2 * PADDING) / wide, (height ?? size.height) / high);
+  const [wide, high] = sizeOf(svg);
+  const fitting = Math.min(
+    scales[1],
+    (size.width - 2 * PADDING) / wide,
+    (height ?? size.height - PADDING) / high,
+  );
   const scale = zoom * Math.max(scales[0], fitting);
   const active = actor === undefined ? [] : activeIds(actor.chart, actor.state);
   const deepest = active.at(-1) ?? '';
@@ -125,7 +133,7 @@ function actorsIn({ nodes }: World): { readonly node: string; readonly name: str
 /** Highlights the active states in a drawing, and the transition that has led to them. */
 export function light(
   within: HTMLElement,
-  { event, from, chart }: Pick<ActorView, 'event' | 'from' | 'chart'>,
+  { event, from, chart, ignored }: Pick<ActorView, 'event' | 'from' | 'chart' | 'ignored'>,
   active: readonly string[],
 ): void {
   // The chart's root state is always active, so it is not highlighted.
@@ -134,7 +142,7 @@ export function light(
     const state = element.getAttribute('data-state') ?? element.getAttribute('data-text') ?? '';
     element.classList.toggle('active', lit.includes(state));
   }
-  const taken = wayTaken(within, event, activeIds(chart, from), active);
+  const taken = ignored ? null : wayTaken(within, event, activeIds(chart, from), active);
   for (const element of within.querySelectorAll('[data-from]')) {
     element.classList.toggle('taken', element === taken);
   }
@@ -166,7 +174,7 @@ function wayTaken(
 }
 
 /** Scrolls only if the element is not visible. */
-function reveal(scroller: HTMLElement, element: Element): void {
+export function reveal(scroller: HTMLElement, element: Element): void {
   const [frame, box] = [scroller.getBoundingClientRect(), element.getBoundingClientRect()];
   if (box.top < frame.top || box.bottom > frame.bottom) {
     scroller.scrollTop += box.top + box.height / 2 - frame.top - frame.height / 2;

@@ -67,6 +67,12 @@ export function drawingOf(chart: string, definition: string | undefined): Drawin
   return null;
 }
 
+/** The size of a drawing in pixels. */
+export function sizeOf(svg: string): readonly [width: number, height: number] {
+  const [, width = 1, height = 1] = (/width="([\d.]+)" height="([\d.]+)"/.exec(svg) ?? []).map(Number);
+  return [width, height];
+}
+
 function childrenOf(parent: string, ids: readonly string[]): StateNode[] {
   const depth = parent.split('.').length + 1;
   return ids

@@ -20,7 +20,7 @@ export function Controls(props: Props) {
         jump={(direction) => player.jump(direction)}
       />
       <output data-moment={player.moment}>
-        <b>{(player.ms / 1000).toFixed(3)}</b> / {(recording.endMs / 1000).toFixed(1)} s
+        <b>{recording.formatTime(player.ms)}</b> / {recording.formatTime(recording.endMs)}
       </output>
       <label class="quiet">
         speed{' '}
@@ -52,5 +52,8 @@ export function Controls(props: Props) {
 
 /** Shows the next or the previous record that matches the filter. */
 function step({ recording, player, view }: Props, direction: -1 | 1): void {
-  player.show(nextRecord(recording, player.moment, direction, view.filter));
+  // The list highlights the latest record that matches, so a step back begins there.
+  const shown = nextRecord(recording, player.moment + 1, -1, view.filter);
+  const start = direction === -1 && recording.picture.runsUserProtocol ? shown : player.moment;
+  player.show(nextRecord(recording, start, direction, view.filter));
 }

@@ -1,8 +1,8 @@
-import { formatSeconds } from '../../../util/format.ts';
 import { drawLamport, type Message, type Note } from '../../../util/html/lamport.ts';
 import { svg } from '../../../util/html/plot.ts';
 import { latestArrows } from './arrows.ts';
 import { useSize } from './frames.tsx';
+import { fieldsText } from './labels.ts';
 import { type Arrow, beganMs, CLIENTS, type Picture } from './picture.ts';
 import type { Props } from './view.ts';
 
@@ -26,8 +26,8 @@ export function Diagram({ recording, player, view }: Props) {
   const drawing = drawLamport({
     lanes: [CLIENTS, ...picture.nodes],
     entries: [...notes, ...messages],
-    formatTime: (timeMs) => formatSeconds(timeMs, 3),
-    room: size,
+    formatTime: (timeMs) => recording.formatTime(timeMs),
+    viewHeight: size.height,
   });
   const goToRow = ({ target }: Event) => {
     const timeMs = (target as Element).closest('[data-ms]')?.getAttribute('data-ms');
@@ -47,7 +47,8 @@ function toMessage(arrow: Arrow, picture: Picture, nowMs: number): Message {
   const lost = arrivedMs === null && arrow.lost !== null && arrow.lost.t <= nowMs ? arrow.lost : null;
   // The short text of other messages would repeat their type.
   const about = text !== type && /^append|vote\.response/.test(type) ? `${type} ${text}`.trimEnd() : type;
-  const words = `${from} → ${to} ${about}${lost === null ? '' : ` (lost: ${lost.why})`}`;
+  const fields = picture.runsUserProtocol ? fieldsText(arrow.body) : '';
+  const words = `${from} → ${to} ${about}${lost === null ? '' : ` (lost: ${lost.why})`} ${fields}`.trimEnd();
   const isTimed = arrivedMs !== null && arrow.sentMs !== null;
   return {
     timeMs,

@@ -1,14 +1,25 @@
-import type { TraceRecord } from '../../../trace/format.ts';
-import { tint } from './labels.ts';
+import { groups } from 'd3-array';
+import { useLayoutEffect } from 'preact/hooks';
+import { isProtocolActor, type StepRecord, type TraceRecord } from '../../../trace/format.ts';
+import { reveal } from './chart.tsx';
+import { useSize } from './frames.tsx';
+import { fieldsText, stateText, tint, valueText } from './labels.ts';
 import { describe, findRecords, MAX_SEARCHED } from './records.ts';
 import type { Filter, Props } from './view.ts';
 
 const CHOICES = { steps: 'steps', messages: 'messages', faults: 'faults', all: 'routine' } as const;
 
-/** The records up to the current moment, the latest first. A click on one of them shows its moment. */
+/** The records around the current moment. A click on one of them shows its moment. */
 export function Events({ recording, player, view, setView }: Props) {
   const { filter } = view;
-  const { found, searchedAll } = findRecords(recording, player.moment, filter);
+  const { past, future } = findRecords(recording, player.moment, filter);
+  const found = [...past, ...future];
+  const shown = past.at(-1);
+  const { ref: list, size } = useSize<HTMLOListElement>();
+  useLayoutEffect(() => {
+    const item = list.current?.querySelector('.shown');
+    if (list.current && item) reveal(list.current, item);
+  }, [shown, filter, size]);
   const set = (patch: Partial<Filter>) => setView({ filter: { ...filter, ...patch } });
   const choices = Object.entries(CHOICES);
   return (
@@ -29,25 +40,27 @@ export function Events({ recording, player, view, setView }: Props) {
           </label>
         ))}
       </header>
-      <ol class="scroller">
+      <ol class="scroller" ref={list}>
         {found.map((at) => {
           const record = recording.recordAt(at) as TraceRecord;
           const [who, what, more, appearance] = describe(record, recording.picture);
           const go = () => {
             player.show(at);
-            if (record.kind === 'step') setView({ node: record.node, actor: record.actor });
+            if (recording.picture.runsUserProtocol) setView({ node: null, actor: null });
+            else if (record.kind === 'step') setView({ node: record.node, actor: record.actor });
           };
           return (
             <li
               key={at}
-              class={`${appearance} ${at === player.moment ? 'shown' : ''}`}
+              class={`${appearance} ${at === shown ? 'shown' : ''} ${at > player.moment ? 'future' : ''}`}
               style={tint(appearance)}
             >
               <button type="button" onClick={go}>
-                <time>{(record.t / 1000).toFixed(3)}</time>
-                <b>{who}</b>
-                <span>{what}</span>
-                <i>{more}</i>
+                <time>{recording.formatTime(record.t)}</time>
+                <div>
+                  <b>{who}</b> <span>{what}</span> <i>{more}</i>
+                  {record.kind === 'step' && isProtocolActor(record.actor) ? <Results step={record} /> : null}
+                </div>
               </button>
             </li>
           );
@@ -55,10 +68,38 @@ export function Events({ recording, player, view, setView }: Props) {
         {found.length === 0 ? (
           <li class="empty">
             no matching events{' '}
-            {searchedAll ? 'before this moment' : `among the latest ${MAX_SEARCHED} records`}
+            {recording.records.length > MAX_SEARCHED ? `within ${MAX_SEARCHED} records of this moment` : ''}
           </li>
         ) : null}
       </ol>
     </section>
+  );
+}
+
+/** The state after a step of a protocol, its changes to the context, and its messages. */
+function Results({ step }: { readonly step: StepRecord }) {
+  const { chart, state, ended, ignored, edits = [], effects = [] } = step;
+  const messages = groups(effects, ({ body }) => `${Object(body).type} ${fieldsText(Object(body))}`);
+  return (
+    <>
+      {' '}
+      <small class="badge">{ignored ? 'ignored' : stateText(chart, state) || null}</small>{' '}
+      {ended ? <small class="badge">ended</small> : null}
+      <p>
+        {edits.map(({ path, from, to }) => (
+          <code key={path.join()}>
+            {path.join('.')}: {from === undefined ? null : <i>{valueText(from)} → </i>}
+            <mark>{to === undefined ? 'removed' : valueText(to)}</mark>
+          </code>
+        ))}
+      </p>
+      {messages.map(([text, copies]) => (
+        <p key={text} class="sent">
+          <code>
+            to <b>{copies.map(({ dest }) => dest).join(', ')}</b>: {text}
+          </code>
+        </p>
+      ))}
+    </>
   );
 }

@@ -20,7 +20,7 @@ export function Bar({ recording, open }: BarProps) {
         {header === null ? null : (
           <>
             <span class="chip">{header.ran}</span>
-            {header.ran === 'serve' ? null : (
+            {header.ran === 'serve' || header.ran === 'check' ? null : (
               <span class="quiet" title={header.command}>
                 seed {header.seed}
               </span>
@@ -59,7 +59,7 @@ function Failure({ recording: { world, header } }: Pick<BarProps, 'recording'>) 
   if (property === undefined) return null;
   return (
     <section class="failure">
-      <h2>{property.replace(/^an /, 'An ')}</h2>
+      <h2>{property.replace(/^(an?|does|may) /, (word) => word.charAt(0).toUpperCase() + word.slice(1))}</h2>
       <p>
         {details.join(' ')}{' '}
         <span class="quiet">

@@ -32,3 +32,11 @@ export function valueText(value: Json): string {
   const fields = Object.entries(value).map(([name, inner]) => `${name}: ${valueText(inner)}`);
   return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;
 }
+
+/** The fields of a message or an event, without those that only address it. */
+export function fieldsText(body: object = {}): string {
+  const fields = Object.entries(body).filter(
+    ([name]) => !['type', 'src', 'msg_id', 'in_reply_to', 'actorId'].includes(name),
+  );
+  return fields.length === 0 ? '' : valueText(Object.fromEntries(fields));
+}

@@ -2,8 +2,6 @@ import { greatest, range } from 'd3-array';
 import type { TracedLog } from '../../../trace/bound.ts';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
 import { type ActorView, activeIds, type NodeView, type World } from '../../../trace/world.ts';
-import { shortened } from '../../../util/format.ts';
-import { stateText } from './labels.ts';
 
 /** The state of a node at one moment, for pictures, cards and the headline. */
 export type NodeStatus = {
@@ -36,15 +34,9 @@ export function statusesOf(world: World, nodes: readonly string[]): NodeStatus[]
       return { name, role: 'other', text: 'service', term: null, isCutOff: false };
     const node = world.nodes.get(name);
     const role = roleOf(node, termOf(node) === termOf(world.nodes.get(leader ?? name)));
-    const text = role === 'other' ? describeUserState(node) || 'running' : role.replace('-', ' ');
+    const text = role === 'other' ? 'running' : role.replace('-', ' ');
     return { name, role, text, term: termOf(node), isCutOff: isCutOff(world, name) };
   });
-}
-
-/** The state of a user's protocol at this node; empty for other nodes. */
-function describeUserState(node: NodeView | undefined): string {
-  const actor = node?.actors.get('node');
-  return actor === undefined ? '' : shortened(stateText(actor.chart, actor.state), 18);
 }
 
 /** @param leads whether no other node leads a later term */

@@ -10,6 +10,7 @@ export type Arrow = {
   readonly from: string;
   readonly to: string;
   readonly type: string;
+  readonly body: Body;
   /** The group that determines its colour. */
   readonly family: string;
   /** What it says, in a few words; empty for routine. */
@@ -29,7 +30,7 @@ export type Arrow = {
 export type Phase = { readonly t: number; readonly role: Role };
 
 export type Band = { readonly fromMs: number; toMs: number | null };
-/** An election or a fault, to which the player can jump. */
+/** An election, a fault or a note, to which the player can jump. */
 export type News = { readonly t: number; readonly text: string; readonly isElection: boolean };
 
 /** The name of the column that all clients share. */
@@ -49,10 +50,10 @@ export class Picture {
   news: News[] = [];
   /** The time of the first step of a user's chart; null if the run has none. */
   firstUserChartMs: number | null = null;
+  runsUserProtocol = false;
   /** The links on which entries wait for their response, as `follower leader`. */
   readonly #unanswered = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
-  #runsUserProtocol = false;
 
   constructor(nodes: readonly string[]) {
     this.nodes = [...nodes];
@@ -86,6 +87,9 @@ export class Picture {
         if (arrow !== undefined) arrow.lost = { t, why: record.why };
         return;
       }
+      case 'note':
+        this.news.push({ t, text: record.text, isElection: false });
+        return;
       case 'cluster':
         for (const node of record.nodes) this.#see(node, t, world);
         return;
@@ -163,13 +167,14 @@ export class Picture {
     const type = body?.type ?? '';
     if (type === 'append.request' && !isHeartbeat(body)) this.#unanswered.add(`${to} ${from}`);
     // A user's nodes may give their messages any type, including those of ours.
-    const isUsers = this.#runsUserProtocol && this.nodes.includes(from) && this.nodes.includes(to);
+    const isUsers = this.runsUserProtocol && this.nodes.includes(from) && this.nodes.includes(to);
     const family = isUsers ? 'peer' : familyOf(type);
     this.arrows.push({
       id,
       from,
       to,
       type,
+      body,
       family,
       text: isUsers ? type : messageText(body ?? { type }),
       isHeartbeat: !isUsers && isHeartbeat(body),
@@ -194,7 +199,7 @@ export class Picture {
   #see(node: string, t: number, world: World): void {
     if (!this.nodes.includes(node)) this.nodes.push(node);
     const view = world.nodes.get(node);
-    if (view?.actors.has('node')) this.#runsUserProtocol = true;
+    if (view?.actors.has('node')) this.runsUserProtocol = true;
     const phases = this.phases.get(node) ?? [];
     const lastRole = phases.at(-1)?.role;
     const role = SERVICE_NAMES.includes(node) ? 'other' : roleOf(view, true);

@@ -1,3 +1,4 @@
+import { CHECK_STEP_MS } from '../../../trace/format.ts';
 import { roundUp } from '../../../util/html/plot.ts';
 import { beganMs, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
@@ -171,6 +172,7 @@ export class Player {
     if (this.#isPlaced) return;
     if (recording.isLive) return;
     this.speed = nearest(Math.max(1, this.#recording.endMs - this.#recording.startMs) / WHOLE_RUN_MS);
+    if (recording.header?.ran === 'check') this.speed = CHECK_STEP_MS / 1000;
     this.#goTo(this.#openAtMs ?? recording.world.verdict?.diagnosis?.t ?? openingMs(recording.picture));
   }
 }

@@ -1,6 +1,7 @@
 import { bisector } from 'd3-array';
-import type { TraceHeader, TraceRecord } from '../../../trace/format.ts';
+import { CHECK_STEP_MS, type TraceHeader, type TraceRecord } from '../../../trace/format.ts';
 import { apply, copyOf, emptyWorld, type World } from '../../../trace/world.ts';
+import { formatSeconds } from '../../../util/format.ts';
 import { Picture } from './picture.ts';
 
 /** The most records that the page keeps. When there are more, the oldest tenth is removed. */
@@ -107,6 +108,11 @@ export class Recording {
   /** The time at which a moment is shown. */
   timeAt(moment: number): number {
     return this.recordAt(moment)?.t ?? this.startMs;
+  }
+
+  /** A time for people: `4.225 s`, or `step 7` in a check. */
+  formatTime(ms: number): string {
+    return this.header?.ran === 'check' ? `step ${Math.floor(ms / CHECK_STEP_MS)}` : formatSeconds(ms, 3);
   }
 
   /** The state of the cluster at a moment. The caller must not change it. */

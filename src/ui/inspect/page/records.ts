@@ -1,12 +1,12 @@
-import type { TraceRecord } from '../../../trace/format.ts';
+import { isProtocolActor, SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
-import { eventText, stateText } from './labels.ts';
+import { eventText, fieldsText, stateText } from './labels.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Filter } from './view.ts';
 
-/** The most records in a list. */
-const MAX_FOUND = 120;
+/** The most records in a list, on each side of the current moment. */
+const MAX_FOUND = 50;
 /** The most records that are searched for a list. */
 export const MAX_SEARCHED = 50_000;
 
@@ -17,6 +17,12 @@ export function describe(record: TraceRecord, picture: Picture): Described {
   switch (record.kind) {
     case 'step': {
       const { node, actor, chart, state, event, effects = [] } = record;
+      if (isProtocolActor(actor)) {
+        // XState makes an id such as "0.paxos.reading" for an invoked actor that has none.
+        const source = event.src ?? event.actorId;
+        const sender = source === undefined || /^\d+\./.test(String(source)) ? '' : ` from ${source}`;
+        return [actor.replace('node', node), eventText(event.type) + sender, fieldsText(event), 'ink'];
+      }
       const after = [stateText(chart, state), ...effects.map(({ type }) => type)].filter(
         (text) => text !== '',
       );
@@ -30,13 +36,17 @@ export function describe(record: TraceRecord, picture: Picture): Described {
     case 'send':
     case 'receive':
     case 'lost': {
-      const { from = '?', to = '?', type = '' } = picture.arrowOf(record.id) ?? {};
+      const { from = '?', to = '?', type = '', body } = picture.arrowOf(record.id) ?? {};
       const way = `${from} → ${to}`;
-      if (record.kind === 'lost') return [way, `${type} lost`, record.why, 'lost'];
-      return [way, eventText(type), record.kind === 'send' ? 'sent' : 'arrived', 'append'];
+      const fields = picture.runsUserProtocol ? fieldsText(body) : '';
+      if (record.kind === 'lost') return [way, `${type} lost (${record.why})`, fields, 'lost'];
+      if (isDuplicate(record, picture)) return [way, `${type} duplicated`, fields, 'refusal'];
+      return [way, `${eventText(type)} ${record.kind === 'send' ? 'sent' : 'arrived'}`, fields, 'append'];
     }
     case 'fault':
       return [(record.nodes ?? ['network']).join(' '), record.fault, record.text, 'fault'];
+    case 'note':
+      return ['', record.text, '', 'accent'];
     case 'cluster':
       return ['cluster', record.nodes.join(' '), '', 'ink'];
     case 'chart':
@@ -48,20 +58,19 @@ export function describe(record: TraceRecord, picture: Picture): Described {
   }
 }
 
-/** The latest records up to a moment that match the filter, the latest first. */
-export function findRecords(
-  recording: Recording,
-  moment: number,
-  filter: Filter,
-): { readonly found: number[]; readonly searchedAll: boolean } {
+/** The nearest records that match the filter, in their order: those up to a moment, and those after it. */
+export function findRecords(recording: Recording, moment: number, filter: Filter) {
   const words = wordsOf(filter);
-  const found: number[] = [];
-  const last = Math.max(recording.before, moment - MAX_SEARCHED);
-  for (let at = moment; at > last && found.length < MAX_FOUND; at -= 1) {
-    const record = recording.recordAt(at);
-    if (record !== undefined && passes(record, recording.picture, filter, words)) found.push(at);
+  function search(first: number, direction: -1 | 1): number[] {
+    const found: number[] = [];
+    for (let at = first; Math.abs(at - first) < MAX_SEARCHED && found.length < MAX_FOUND; at += direction) {
+      const record = recording.recordAt(at);
+      if (record === undefined) break;
+      if (passes(record, recording.picture, filter, words)) found.push(at);
+    }
+    return found;
   }
-  return { found, searchedAll: last === recording.before };
+  return { past: search(moment, -1).reverse(), future: search(moment + 1, 1) };
 }
 
 /**
@@ -85,19 +94,36 @@ function wordsOf({ text }: Filter): readonly string[] {
 function passes(record: TraceRecord, picture: Picture, filter: Filter, words: readonly string[]): boolean {
   const { kind } = record;
   if (kind === 'step') {
-    if (!filter.steps || (!filter.all && isRoutine(record))) return false;
+    const isMinor = picture.runsUserProtocol ? !isProtocolActor(record.actor) : isRoutine(record);
+    if (!filter.steps || (!filter.all && isMinor)) return false;
+  } else if (picture.runsUserProtocol && isDuplicate(record, picture)) {
+    if (!filter.messages) return false;
   } else if (kind === 'send' || kind === 'receive') {
     // A `receive` record without `from` belongs to a `send` record, which is listed.
-    if (!filter.messages || (kind === 'receive' && record.from === undefined)) return false;
-    if (!filter.all && isHeartbeat(record.body)) return false;
+    if (!filter.messages || record.from === undefined) return false;
+    // The steps of a protocol show their own messages, but a service has no steps.
+    const isMinor = picture.runsUserProtocol
+      ? !SERVICE_NAMES.includes(record.from)
+      : isHeartbeat(record.body);
+    if (!filter.all && isMinor) return false;
   } else if (kind === 'lost') {
     if (!filter.messages || (!filter.all && picture.arrowOf(record.id)?.isHeartbeat)) return false;
   } else if (kind === 'chart' || !filter.faults) {
     return false;
   }
   if (words.length === 0) return true;
-  const text = [kind, ...describe(record, picture).slice(0, 3)].join(' ').toLowerCase();
+  const results =
+    kind === 'step' && picture.runsUserProtocol
+      ? [record.state, record.effects, record.edits?.map(({ path, to }) => [path.join('.'), to])]
+      : [];
+  const text = [kind, ...describe(record, picture).slice(0, 3), JSON.stringify(results)]
+    .join(' ')
+    .toLowerCase();
   return words.every((word) => text.includes(word));
+}
+
+function isDuplicate(record: TraceRecord, picture: Picture): boolean {
+  return record.kind === 'receive' && record.t > (picture.arrowOf(record.id)?.receivedMs[0] ?? record.t);
 }
 
 /** Steps that are repeated all the time and change no state: ends of turns, heartbeats, batches, and passed checks of the majority. */

@@ -28,6 +28,7 @@ export function Timeline({ recording, player }: Props) {
     if (event.buttons === 0) return;
     player.seek(startMs + ((event.offsetX - label) / width) * (endMs - startMs));
   };
+  const ticks = recording.header?.ran === 'check' ? [] : ticksOf(startMs, endMs, width / 80);
   // It changes only with the run, and not with the moment.
   const overview = useMemo(
     () => (
@@ -55,7 +56,7 @@ export function Timeline({ recording, player }: Props) {
             </g>
           );
         })}
-        {ticksOf(startMs, endMs, width / 80).map((t) => (
+        {ticks.map((t) => (
           <text key={t} x={Math.min(xOf(t), size.width - 18)} y={height + SCALE - 4}>
             {timeText(t, endMs - startMs)}
           </text>

@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import type { StateValue, TraceRecord } from '../../../../src/trace/format.ts';
 import { apply, emptyWorld } from '../../../../src/trace/world.ts';
 import { headlineOf } from '../../../../src/ui/inspect/page/headline.ts';
-import { statusesOf } from '../../../../src/ui/inspect/page/node-status.ts';
 import { Picture } from '../../../../src/ui/inspect/page/picture.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -63,7 +62,7 @@ it.each<[string, readonly TraceRecord[]]>([
   expect(headlineOf(world)).toBe(sentence);
 });
 
-it("describes a user's protocol with its own states and messages", () => {
+it("describes a user's protocol with its own messages", () => {
   const world = emptyWorld(NODES);
   const picture = new Picture(NODES);
   const records: TraceRecord[] = [
@@ -84,6 +83,5 @@ it("describes a user's protocol with its own states and messages", () => {
     picture.add(record, world);
   }
   expect(headlineOf(world)).toBe('1 node runs.');
-  expect(statusesOf(world, ['n1'])).toMatchObject([{ text: 'collecting' }]);
   expect(picture.arrows).toMatchObject([{ family: 'peer', text: 'vote.request' }]);
 });
