@@ -25,7 +25,7 @@ export async function openLiveView(port: number, header: TraceHeader): Promise<L
   const feed = new Feed(header);
   const server = await startServer({
     feed,
-    page: () => readPage(hasOwnCharts(header)),
+    page: () => readPage(true),
     port,
   });
   return {
@@ -57,8 +57,3 @@ export function pageWith(feed: Feed): string {
 
 export { Feed } from '../../trace/feed.ts';
 export { findNodes } from './cluster.ts';
-
-/** Whether a run can contain machines of the user, which the page must draw itself. */
-function hasOwnCharts({ ran, command }: TraceHeader): boolean {
-  return ran === 'serve' || ran === 'check' || /--(actors|protocol)\b/.test(command);
-}
