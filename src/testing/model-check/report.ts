@@ -96,12 +96,18 @@ function formatProperties(searches: readonly FinishedSearch[]): string {
   return [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))].join('\n');
 }
 
+/** A longer list would push the verdict off the screen. */
+const SHOWN_SEARCHES = 8;
+
 function formatBounds(searches: readonly FinishedSearch[], size: string): string {
   const warning = 'A run beyond these limits may still violate a property.';
   if (searches.length === 1)
     return `Explored all reachable states: ${size}\nLimits: ${searches[0]?.bounds}. ${warning}`;
-  const width = Math.max(...searches.map(({ title = '' }) => title.length));
-  const rows = searches.map(({ title = '', bounds }) => `  ${title.padEnd(width)}  ${bounds}`);
+  const shown = searches.slice(0, SHOWN_SEARCHES);
+  const width = Math.max(...shown.map(({ title = '' }) => title.length));
+  const rows = shown.map(({ title = '', bounds }) => `  ${title.padEnd(width)}  ${bounds}`);
+  if (shown.length < searches.length)
+    rows.push(`  and ${searches.length - shown.length} more (docs/testing.md)`);
   return [`Explored all reachable states of ${searches.length} searches: ${size}`, ...rows, warning].join(
     '\n',
   );
