@@ -13,6 +13,8 @@ import { assign, type DoneActorEvent, enqueueActions, setup, spawnChild } from '
 /**
  * Kafka-style logs. Each log is one value in lin-kv, and a compare-and-set decides each offset. The node itself has no
  * state: it spawns a child for each request, which spawns one for each of its keys.
+ *
+ * Maelstrom never loses a message to or from a service, so the calls need no timeouts.
  */
 
 type Request = Requests['kafka'];
@@ -120,20 +122,14 @@ const handler = setup({
           actions: assign({ results: ({ context, event }) => [...context.results, event.output] }),
         },
       },
-      always: { guard: 'hasAllResults', target: 'succeeded' },
-      after: { 5000: 'timedOut' },
+      always: { guard: 'hasAllResults', target: 'done' },
     },
-    succeeded: {
+    done: {
       type: 'final',
       entry: reply(
         ({ context }) => context.request,
         ({ context }) => buildReply(context.request, context.results),
       ),
-    },
-    timedOut: {
-      description: 'A write may still take effect, so the error is indefinite.',
-      type: 'final',
-      entry: reply(({ context }) => context.request, { type: 'error', code: 0, text: 'timed out at lin-kv' }),
     },
   },
 });
