@@ -2,7 +2,7 @@ import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/prot
 import { assign, enqueueActions, setup } from 'xstate';
 
 /**
- * Reliable broadcast over a star, whose hub is the first node. Every 100 ms, a node sends each neighbor one batch with
+ * Reliable broadcast over a star, whose hub is the first node. Every 50 ms, a node sends each neighbor one batch with
  * all messages that this neighbor has not acknowledged. So one timer does both the batching and the retries.
  */
 
@@ -73,7 +73,7 @@ const node = setup({
   initial: 'idle',
   states: {
     idle: { always: { guard: 'hasUnacknowledged', target: 'batching' } },
-    batching: { after: { 100: { target: 'idle', actions: 'sendBatches' } } },
+    batching: { after: { 50: { target: 'idle', actions: 'sendBatches' } } },
   },
 });
 
