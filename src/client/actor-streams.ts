@@ -8,7 +8,7 @@ import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { eventsFrom, failureOf } from './stream.ts';
+import { eventsFrom, failureOf, RenewalGrace } from './stream.ts';
 import { AT_ONCE } from './watch.ts';
 
 /** An actor that a client follows. Each has its own cursor, because a store may count the indexes of each actor apart. */
@@ -21,19 +21,22 @@ export type Followed = {
   readonly base?: DeltaBase | undefined;
   /** Called with each event that an invocation emits. */
   readonly onProgress?: ((event: never) => void) | undefined;
+  /** Called with an index up to which no snapshot will come, because steps are hidden or no longer stored. */
+  readonly onReached?: ((index: number) => void) | undefined;
   /** Called when the connection is made, and when it is lost. */
   readonly onConnection?: ((isConnected: boolean) => void) | undefined;
 };
 
-export type Listeners = Pick<Followed, 'onConnection' | 'onProgress'>;
+export type Listeners = Pick<Followed, 'onConnection' | 'onProgress' | 'onReached'>;
 
-type Watcher = Pick<Followed, 'type' | 'id' | 'onConnection' | 'onProgress'> & {
+type Watcher = Pick<Followed, 'type' | 'id' | keyof Listeners> & {
   base?: Followed['base'];
   /** The serial of its last progress event, or 0. A new connection continues after that. */
   serial: number;
   since: Followed['since'];
   /** How many nodes in a row no longer had its snapshots. */
   misses: number;
+  readonly grace: RenewalGrace;
   next(snapshot: Json): void;
   error(error: RequestFailed): void;
 };
@@ -49,6 +52,11 @@ export const ACCEPTED_STREAM = `text/event-stream, ${RICH_JSON}, ${DELTA_JSON}`;
 
 /** Nodes take so many actors in one request. Further ones get another connection. */
 const MAX_ACTORS = 1000;
+/**
+ * A new actor subscribes all others of its stream again. So it joins a small stream, which is merged into the next larger
+ * one when it is full. That costs about 20 subscriptions per actor, and few of a browser's six connections.
+ */
+const SMALL_STREAMS = [32, 200];
 /** The request is made again when no actor has joined for `QUIET_MS`, and at the latest `LONGEST_MS` after one has. */
 const QUIET_MS = 15;
 const LONGEST_MS = 200;
@@ -58,29 +66,44 @@ const RETRY_MS = 1000;
 const streamsOf = new WeakMap<Connection, SharedStream[]>();
 
 /**
- * The snapshots of an actor, as nodes send them. All actors of a client share one connection. When it breaks, each goes on
+ * The snapshots of an actor, as nodes send them. The actors of a client share a few connections. When one breaks, each goes on
  * after its last snapshot at any node. They fail with `RequestFailed`; with status 410 when no node has the next one.
  */
 export function followActor(connection: Connection, actor: Followed): Observable<Json> {
   return new Observable((subscriber) => {
     const streams = streamsOf.get(connection) ?? [];
     streamsOf.set(connection, streams);
-    if (!streams.some(({ hasRoom }) => hasRoom)) streams.push(new SharedStream(connection));
-    return streams
-      .find(({ hasRoom }) => hasRoom)
-      ?.add({
-        ...actor,
-        serial: 0,
-        misses: 0,
-        next: (snapshot) => subscriber.next(snapshot),
-        error: (error) => subscriber.error(error),
-      });
+    const watcher: Watcher = {
+      ...actor,
+      serial: 0,
+      misses: 0,
+      grace: new RenewalGrace(),
+      next: (snapshot) => subscriber.next(snapshot),
+      error: (error) => subscriber.error(error),
+    };
+    addWatcher(connection, streams, watcher);
+    return () => {
+      for (const stream of streams) stream.remove(watcher);
+    };
   });
+}
+
+function addWatcher(connection: Connection, streams: SharedStream[], watcher: Watcher): void {
+  const moving = [watcher];
+  const renewing = streams.find(({ isRenewing, free }) => isRenewing && free > 0);
+  if (renewing !== undefined) return renewing.add(moving);
+  for (let level = 0; moving.length > 0; level += 1) {
+    const stream = streams[level] ?? new SharedStream(connection, SMALL_STREAMS[level] ?? MAX_ACTORS);
+    streams[level] = stream;
+    if (stream.free >= moving.length) stream.add(moving.splice(0));
+    else if (level < SMALL_STREAMS.length) moving.push(...stream.takeAll());
+  }
 }
 
 /** One request for the snapshots of many actors. Nodes keep no state about it, so a new actor needs a new request. */
 class SharedStream {
   readonly #connection: Connection;
+  readonly #capacity: number;
   readonly #nodes: Nodes;
   readonly #watchers = new Set<Watcher>();
   #subscription: Subscription | undefined;
@@ -89,25 +112,38 @@ class SharedStream {
   #cancelRetry: (() => void) | null = null;
   #renewal: { readonly latestMs: number; cancel(): void } | null = null;
 
-  constructor(connection: Connection) {
+  constructor(connection: Connection, capacity: number) {
+    this.#capacity = capacity;
     this.#connection = connection;
     // Streams are long. So each chooses its own node, and they spread over the cluster.
     this.#nodes = new Nodes(connection.urls);
   }
 
-  get hasRoom(): boolean {
-    return this.#watchers.size < MAX_ACTORS;
+  get free(): number {
+    return this.#capacity - this.#watchers.size;
   }
 
-  /** @returns a function that removes the watcher */
-  add(watcher: Watcher): () => void {
-    this.#watchers.add(watcher);
+  /** Whether the request is about to be made again, so that another actor costs nothing. */
+  get isRenewing(): boolean {
+    return this.#renewal !== null;
+  }
+
+  add(watchers: readonly Watcher[]): void {
+    for (const watcher of watchers) this.#watchers.add(watcher);
     this.#renewSoon();
-    return () => {
-      this.#watchers.delete(watcher);
-      if (this.#watchers.size === 0) this.#close();
-      else if (this.#watchers.size * 2 < this.#asked) this.#renewSoon();
-    };
+  }
+
+  remove(watcher: Watcher): void {
+    if (!this.#watchers.delete(watcher)) return;
+    if (this.#watchers.size === 0) this.#close();
+    else if (this.#watchers.size * 2 < this.#asked) this.#renewSoon();
+  }
+
+  takeAll(): readonly Watcher[] {
+    const watchers = [...this.#watchers];
+    this.#watchers.clear();
+    this.#close();
+    return watchers;
   }
 
   #close(): void {
@@ -170,6 +206,7 @@ class SharedStream {
         const [actor, cursor = ''] = reached.split(' ');
         const watcher = asked[Number(actor)];
         if (watcher !== undefined && Number(cursor) > Number(watcher.since)) watcher.since = cursor;
+        watcher?.onReached?.(Number.parseInt(cursor, 10));
       }
       const line = data === undefined ? null : (JSON.parse(data) as Line);
       // The refusals come first.
@@ -178,6 +215,7 @@ class SharedStream {
         this.#nodes.answered(node);
         for (const watcher of served()) {
           watcher.misses = 0;
+          watcher.grace.reset();
           watcher.onConnection?.(true);
         }
       }
@@ -204,7 +242,8 @@ class SharedStream {
       const { reason, isTransient } = refusal(request, answer);
       // The credentials of an open stream may have expired. Only the refusal of a new request is final.
       const mayHaveExpired = isConnected && (line.status === 401 || line.status === 403);
-      if (!isTransient && !mayHaveExpired) return fail(watcher, line.status, reason);
+      if (!isTransient && !mayHaveExpired && !watcher.grace.covers(line.status))
+        return fail(watcher, line.status, reason);
       failed.add(watcher);
       if (mayHaveExpired && nowMs() - startedAtMs > RETRY_MS) return this.#renewSoon();
       this.#cancelRetry ??= after(RETRY_MS, () => this.#renewSoon());
@@ -221,7 +260,7 @@ class SharedStream {
           return NEVER;
         }
         for (const watcher of isMoving ? [] : served()) {
-          if (isTransient) watcher.onConnection?.(false);
+          if (isTransient || watcher.grace.covers(status)) watcher.onConnection?.(false);
           else fail(watcher, status, reason);
         }
         return EMPTY;

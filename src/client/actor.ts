@@ -1,4 +1,4 @@
-import { catchError, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
+import { catchError, concat, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
 import {
@@ -432,7 +432,8 @@ function skippingGaps<M extends AnyStateMachine>(
               new ActorSnapshot<M>({ value: null, context: null, status: 'stopped', index } as never),
             );
           const later = skippingGaps<M>(connection, target, { ...cursor, since, base }, snapshot.index);
-          return snapshot.index === last ? later : later.pipe(startWith(snapshot));
+          const skipped = snapshot.index === last ? of() : of(snapshot);
+          return concat(skipped.pipe(tap({ complete: () => cursor.onReached?.(index) })), later);
         }),
       );
     }),

@@ -29,7 +29,7 @@ export type RefusedEvent<M extends AnyStateMachine = AnyStateMachine> = {
 export type ConnectionState = {
   /** `reconnecting`: the snapshot may be stale. `closed`: there will be no more snapshots. */
   readonly status: 'connecting' | 'connected' | 'reconnecting' | 'closed';
-  /** The number of events that are awaiting a response. */
+  /** The number of events that have not failed, and whose result the ref does not show yet. */
   readonly pending: number;
 };
 
@@ -38,7 +38,7 @@ export type Remote<M extends AnyStateMachine> = {
   readonly id: string;
   /** `type/id` */
   readonly name: string;
-  send(event: EventFromLogic<M>, options: CallOptions): Promise<unknown>;
+  send(event: EventFromLogic<M>, options: CallOptions): Promise<ActorSnapshot<M>>;
   /** The snapshots after the first. They end when the client is closed. */
   changes(listeners: Listeners): Observable<ActorSnapshot<M>>;
 };
@@ -97,6 +97,10 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   readonly #refusals = new Subject<RefusedEvent<M>>();
   readonly #subscription: Subscription | undefined;
   #snapshot: RefSnapshot<M>;
+  /** No snapshot up to this index is still to come. */
+  #reached = 0;
+  /** The indexes of the acknowledged events beyond `#reached`. Their snapshots come from the stream, to keep the order. */
+  #awaited: number[] = [];
 
   constructor(remote: Remote<M>, first: ActorSnapshot<M>) {
     [this.id, this.sessionId, this.src] = [remote.id, remote.name, remote.name];
@@ -110,7 +114,8 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     const onConnection = (isConnected: boolean) =>
       this.#update({ status: isConnected ? 'connected' : 'reconnecting' });
     const onProgress = (event: EmittedFrom<M>) => this.#emitted.next(event);
-    this.#subscription = remote.changes({ onConnection, onProgress }).subscribe({
+    const onReached = (index: number) => this.#reach(index);
+    this.#subscription = remote.changes({ onConnection, onProgress, onReached }).subscribe({
       next: (snapshot) => this.#take(snapshot),
       error: (error) => {
         this.#show(refSnapshot(this.#snapshot, { status: 'error', error, emitted: [] }));
@@ -133,10 +138,15 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
    * outage, and the cluster applies the event only once. It never throws; failures are reported to `onRefused`.
    */
   readonly send = (event: EventFromLogic<M>): void => {
-    const count = (by: number) => this.#update({ pending: this.#connection.getSnapshot().pending + by });
     const sent = this.#remote.send(event, { deadlineMs: LONGEST_DEADLINE_MS });
-    count(1);
-    void sent.catch((error: Error) => this.#refusals.next({ event, error })).then(() => count(-1));
+    this.#countPending(1);
+    void sent.then(
+      ({ index }) => (index > this.#reached ? this.#awaited.push(index) : this.#countPending(-1)),
+      (error: Error) => {
+        this.#refusals.next({ event, error });
+        this.#countPending(-1);
+      },
+    );
   };
 
   /**
@@ -215,12 +225,24 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     const isDeleted = status === 'stopped' && snapshot.value === null;
     this.#show(isDeleted ? refSnapshot(this.#snapshot, { status, index, emitted }) : refSnapshot(snapshot));
     for (const event of emitted) this.#emitted.next(event);
+    this.#reach(index);
     if (status === 'done' || status === 'stopped') this.#close();
   }
 
   #show(snapshot: RefSnapshot<M>): void {
     this.#snapshot = snapshot;
     this.#snapshots.next(snapshot);
+  }
+
+  #reach(index: number): void {
+    const { length } = this.#awaited;
+    this.#reached = Math.max(this.#reached, index);
+    this.#awaited = this.#awaited.filter((one) => one > index);
+    if (this.#awaited.length < length) this.#countPending(this.#awaited.length - length);
+  }
+
+  #countPending(by: number): void {
+    this.#update({ pending: this.#connection.getSnapshot().pending + by });
   }
 
   #update(changed: Partial<ConnectionState>): void {
@@ -231,6 +253,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   #close(): void {
     this.#subscription?.unsubscribe();
     this.#update({ status: 'closed' });
+    this.#reach(Number.POSITIVE_INFINITY);
     this.#snapshots.complete();
     this.#emitted.complete();
   }

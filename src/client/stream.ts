@@ -28,6 +28,25 @@ const SILENCE_MS = 45_000;
 /** A node has this time to authorize and open the streams of many actors. */
 const OPENING_MS = 10_000;
 
+/** A token can expire just before the application renews it. So a stream retries for this long after a 401. */
+const GRACE_MS = 5000;
+
+export class RenewalGrace {
+  #endMs: number | null = null;
+
+  /** Notes a refusal, and returns whether to retry. */
+  covers(status: number | undefined): boolean {
+    if (status !== 401) return false;
+    this.#endMs ??= nowMs() + GRACE_MS;
+    return nowMs() < this.#endMs;
+  }
+
+  /** Called when a node has accepted the credentials. */
+  reset(): void {
+    this.#endMs = null;
+  }
+}
+
 /**
  * Follows a stream of events. When it breaks, it continues after the last event at any node that answers, for as long as
  * that takes.
@@ -50,6 +69,7 @@ export function follow(
     const asked = new Set<string>();
     let cursor = String(after);
     let attempts = 0;
+    const grace = new RenewalGrace();
     const attempt = (node: ClusterNode) => {
       const [startedAtMs, before] = [nowMs(), cursor];
       attempts += 1;
@@ -57,6 +77,7 @@ export function follow(
       const headers = { accept: 'text/event-stream', ...request.headers, 'last-event-id': cursor };
       return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
         mergeMap(({ id, event, data }) => {
+          grace.reset();
           if (event === 'progress') return [];
           if (data !== undefined) texts.push(data);
           if (id === undefined) return [];
@@ -76,7 +97,7 @@ export function follow(
           if (misses > 0) asked.add(node.url);
           // Each node gets its chance, but the stream does not wait for one that is down.
           const isLost = Math.min(misses, asked.size) >= new Set(connection.urls).size;
-          if (isGone ? isLost : !isTransient) {
+          if (isGone ? isLost : !isTransient && !(attempts > 1 && grace.covers(status))) {
             throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
           }
           nodes.failed(node, startedAtMs);

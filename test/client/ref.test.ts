@@ -22,6 +22,7 @@ import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
 import { NamedTimers } from '../../src/host/clock.ts';
 import { plainText, revive, richText } from '../../src/protocol/rich-json.ts';
+import { StreamDisclosure } from '../../src/server/http/disclosure.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';
@@ -302,7 +303,53 @@ test('events keep their order through an outage, each is applied once, and no sn
   ]);
 });
 
-test('100 actors share one connection, each with its own cursor', async () => {
+test.each(['shows its result', 'is stopped'])('an event is pending until the ref %s', async (ending) => {
+  let openStream = () => {};
+  const opened = new Promise<void>((resolve) => {
+    openStream = resolve;
+  });
+  const { cluster } = client(node.url, {
+    async fetch(address, init) {
+      if (String(address).endsWith('/actors')) await opened;
+      return fetch(address, init);
+    },
+  });
+  const actor = cluster.actor<typeof notes>('notes', ending);
+  const ref = await actor.ref();
+  const whenIdle: unknown[] = [];
+  ref.send({ type: 'ADD', item: 1 });
+  ref.connection.subscribe(({ pending }) => pending === 0 && whenIdle.push(ref.getSnapshot().context.items));
+  // The handle sends this after the response to the first event.
+  await actor.send({ type: 'ADD', item: 2 });
+  expect(ref.connection.getSnapshot().pending).toBe(1);
+  if (ending === 'is stopped') ref.stop();
+  openStream();
+  await eventually(() => whenIdle).toEqual([ending === 'is stopped' ? [] : [1]]);
+});
+
+test('a node stops preparing the streams of a client that has left', async () => {
+  const { urls, ask } = await ownNodes(actors);
+  const { open } = StreamDisclosure;
+  const leaving = new AbortController();
+  let left: Promise<unknown> | undefined;
+  const spy = vi.spyOn(StreamDisclosure, 'open').mockImplementation(async (...given) => {
+    leaving.abort();
+    left ??= ask('PUT', '/actors/lamp/a', {});
+    await left;
+    return open(...given);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const subscribe = (type: string, signal: AbortSignal | null) => {
+    const actors = Array.from({ length: 500 }, (_, id) => ({ type, id: `${id}` }));
+    return fetch(`${urls[0]}/actors`, { method: 'POST', body: JSON.stringify({ actors }), signal });
+  };
+  await expect(subscribe('lamp', leaving.signal)).rejects.toThrow();
+  // A later request of the same size shows that the first has had its time.
+  await (await subscribe('notes', null)).body?.cancel();
+  expect(spy.mock.calls.filter(([{ type }]) => type.name === 'lamp').length).toBeLessThan(500);
+});
+
+test('100 actors share their connections, each with its own cursor', async () => {
   const { cluster, net, cut } = client();
   const ids = Array.from({ length: 100 }, (_, i) => `many/${i}`);
   // A busy node may refuse some of 100 calls. Another client repeats them, so that they do not count as requests.
@@ -318,7 +365,7 @@ test('100 actors share one connection, each with its own cursor', async () => {
     Promise.all(ids.map((id) => writer.actor('notes', id).send({ type: 'ADD', item: id + round })));
   await add(1);
   await eventually(() => seen.flat().length).toBe(100);
-  await eventually(() => net.streams.size).toBe(1);
+  await eventually(() => net.streams.size).toBeLessThan(3);
   expect(net.asked.length).toBeLessThan(10);
   cut();
   await add(2);
@@ -328,7 +375,7 @@ test('100 actors share one connection, each with its own cursor', async () => {
   expect(await gone).toMatchObject({ status: 404 });
   await add(3);
   await eventually(() => seen).toEqual(ids.map((id) => [id + 1, id + 2, id + 3]));
-  await eventually(() => net.streams.size).toBe(1);
+  await eventually(() => net.streams.size).toBeLessThan(3);
   for (const ref of refs) ref.stop();
   expect(net.streams.size).toBe(0);
 });

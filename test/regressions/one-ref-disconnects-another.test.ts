@@ -1,7 +1,7 @@
 /**
  * A node ends a shared stream when all its actors have failed. The client took that for a fault of the node: it showed
  * `reconnecting` for an actor that was not in the request yet, and let it wait for a second. A 410 for one actor also
- * showed `reconnecting` for all others.
+ * showed `reconnecting` for all others. And each new actor subscribed all others again.
  */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { followActor } from '../../src/client/actor-streams.ts';
@@ -12,13 +12,20 @@ import { settingsOf } from '../../src/client/options.ts';
 function scripted(...urls: string[]) {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const requests: { url: string; ids: string[]; write(text: string): void; end(): void }[] = [];
+  const requests: {
+    url: string;
+    ids: string[];
+    signal: RequestInit['signal'];
+    write(text: string): void;
+    end(): void;
+  }[] = [];
   const fetch = async (url: unknown, init?: RequestInit) => {
     const ids = JSON.parse(init?.body as string).actors.map(({ id }: { id: string }) => id);
     const start = (body: ReadableStreamDefaultController) =>
       void requests.push({
         url: String(url),
         ids,
+        signal: init?.signal,
         write: (text) => body.enqueue(Buffer.from(`${text}\n\n`)),
         end: () => body.close(),
       });
@@ -39,7 +46,7 @@ function scripted(...urls: string[]) {
     await vi.advanceTimersByTimeAsync(ms);
     return requests.at(-1) as (typeof requests)[number];
   };
-  return { follow, after };
+  return { follow, after, requests };
 }
 
 const refusal = (actor: number, status: number) => `data: ${JSON.stringify({ actor, status, error: {} })}`;
@@ -77,4 +84,34 @@ it('moves to another node for one actor without a word to the others, and tries 
   }
   await after(1);
   expect([late.includes(410), other]).toEqual([false, [true, true]]);
+});
+
+it('subscribes each of 1,500 actors a few times, over few connections, if they join one by one', async () => {
+  const { follow, after, requests } = scripted('http://a');
+  const ids = Array.from({ length: 1500 }, (_, id) => `${id}`);
+  for (const id of ids) {
+    follow(id);
+    await after(20);
+  }
+  const open = requests.filter(({ signal }) => !signal?.aborted);
+  expect(open.flatMap((request) => request.ids).sort()).toEqual(ids.sort());
+  expect(open.length).toBeLessThanOrEqual(4);
+  expect(requests.flatMap((request) => request.ids).length).toBeLessThan(25 * ids.length);
+});
+
+it('retries after 401 at each renewal of a token, and fails only if that lasts', async () => {
+  const { follow, after } = scripted('http://a');
+  const seen = follow('a');
+  const refuse = async () => {
+    const request = await after(1100);
+    request.write(`data: ${JSON.stringify({ actor: 0, status: 401, error: { applied: false } })}\n\n: open`);
+  };
+  for (let renewal = 0; renewal < 2; renewal += 1) {
+    await refuse();
+    (await after(1100)).write(': open');
+    (await after(30_000)).write('reconnect: now');
+  }
+  expect(seen).toEqual([false, true, false, true]);
+  for (let attempt = 0; attempt < 7; attempt += 1) await refuse();
+  expect(seen.at(-1)).toBe(401);
 });

@@ -7,7 +7,7 @@ import { parseBody } from '../../actors/model/bodies.ts';
 import { isActiveIn } from '../../actors/model/migration.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
-import { NamedTimers } from '../../host/clock.ts';
+import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
 import { HttpError, malformed, unavailable } from '../../protocol/http-error.ts';
 import { DELTA_JSON, deriveBase } from '../../protocol/snapshot-deltas.ts';
 import { isCount, isFields } from '../../protocol/values.ts';
@@ -27,6 +27,8 @@ import { admit, checkStatus, readActor } from './actor-calls.ts';
 type ActorSink = ChangeSink & {
   /** Sends a progress event. If omitted, the stream has only snapshots. */
   emit?(event: JsonText, serial: number): boolean;
+  /** Called in place of `change` for a step that the client may not see. */
+  skip?(): boolean;
   /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
   schedule?(decide: () => Promise<void>): void;
 };
@@ -76,12 +78,15 @@ function formatProgress(data: JsonText): string {
 
 /** The most actors that one request reads to find their `DeltaBase`. The others begin with a whole snapshot. */
 const MAX_BASES = 16;
+/** A request prepares this many actors at a time, so that its work ends soon after its client has left. */
+const MAX_PREPARING = 100;
 
 /** Authorizes and prepares the streams of many actors. An error that concerns only one actor takes its place. */
-function prepareMany(
+async function prepareMany(
   caller: Caller,
   actors: readonly Watched[],
   toHttpError: (error: unknown) => HttpError,
+  response: FastifyReply['raw'],
 ): Promise<((ActorStream & { readonly deltas: DeltaEncoder | null }) | HttpError)[]> {
   const withBase = new Set(actors.filter(({ base }) => base !== null).slice(0, MAX_BASES));
   const prepare = async (actor: Watched) => {
@@ -97,7 +102,15 @@ function prepareMany(
       return toHttpError(error);
     }
   };
-  return Promise.all(actors.map(prepare));
+  const streams = [];
+  while (streams.length < actors.length) {
+    if (streams.length > 0) await yieldToEventLoop();
+    if (response.destroyed) throw unavailable('the connection is closed', 429);
+    streams.push(
+      ...(await Promise.all(actors.slice(streams.length, streams.length + MAX_PREPARING).map(prepare))),
+    );
+  }
+  return streams;
 }
 
 /** @throws HttpError 410 if the snapshots after `since` are no longer stored */
@@ -130,7 +143,7 @@ async function prepareAdmitted(
 
 /** Wraps `sink` so that it gets only what the client may see. The stream pauses while the `authorize` hook runs. */
 function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
-  const { schedule = (decide) => void decide(), emit = () => true } = sink;
+  const { schedule = (decide) => void decide(), emit = () => true, skip = () => true } = sink;
   let isDeciding = false;
   let hasFailed = false;
   let resume = () => {};
@@ -138,8 +151,11 @@ function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
     if (!hasFailed) void (sink.fail === undefined ? sink.end() : sink.fail(error));
     hasFailed = true;
   };
-  const pass = (decision: ReturnType<StreamDisclosure['decide']>, write: (text: JsonText) => boolean) => {
-    const send = (text: JsonText | null) => !hasFailed && (text === null || write(text));
+  const pass = (
+    decision: ReturnType<StreamDisclosure['decide']>,
+    write: (text: JsonText | null) => boolean,
+  ) => {
+    const send = (text: JsonText | null) => !hasFailed && write(text);
     if (typeof decision !== 'function') return send(decision);
     isDeciding = true;
     const finish = (text: JsonText | null) => {
@@ -151,8 +167,10 @@ function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
   };
   return {
     needsOnlyStates: sink.needsOnlyStates === true,
-    change: (at, data) => pass(disclosure.decide(at, data), (text) => sink.change(at, text)),
-    emit: (progress) => pass(disclosure.decideProgress(progress), (text) => emit(text, progress.serial)),
+    change: (at, data) =>
+      pass(disclosure.decide(at, data), (text) => (text === null ? skip() : sink.change(at, text))),
+    emit: (progress) =>
+      pass(disclosure.decideProgress(progress), (text) => text === null || emit(text, progress.serial)),
     progress: (at) => !hasFailed && sink.progress(at),
     on(event, listener) {
       if (event === 'close') return sink.on(event, listener);
@@ -217,7 +235,7 @@ export async function watchMany(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const toHttpError = (error: unknown) => routes.toHttpError(error, request, reply);
-  const streams = await prepareMany(caller, parseWatchedActors(request), toHttpError);
+  const streams = await prepareMany(caller, parseWatchedActors(request), toHttpError, reply.raw);
   const response = beginEvents(routes, reply);
   if (response === null) return reply;
   const turns = new Turns();
@@ -268,6 +286,11 @@ export async function watchMany(
           return offer(`data: ${jsonObject({ actor, cursor, snapshot: data })}\n\n`);
         // The client needs the snapshot's exact text, so that gets a field of its own.
         return offer(`data: ${jsonObject({ actor, cursor })}\nsnapshot: ${stream.deltas.encode(data)}\n\n`);
+      },
+      skip() {
+        // A ref may wait for this step. The next keep-alive releases it, and does not reveal the step's index.
+        reached = 0;
+        return true;
       },
       emit: (event, serial) => offer(formatProgress(jsonObject({ actor, serial, event }))),
       progress(index) {
