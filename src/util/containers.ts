@@ -18,15 +18,23 @@ export function define(object: object, name: string, value: unknown, enumerable 
  * Replaces objects within containers, at any depth. The given value is not changed, and no getter runs. Only the
  * containers that lead to a replaced object are copied. Shared objects and cycles keep their shape.
  * @param replace gets each object, and returns it or its replacement. The parts of a replaced object are not visited
+ * @param limit the search ends after this many fields and objects, from the outside in
  */
-export function replaceObjects<T>(root: T, replace: (value: object) => unknown): T {
+export function replaceObjects<T>(
+  root: T,
+  replace: (value: object) => unknown,
+  limit = Number.POSITIVE_INFINITY,
+): T {
   const holders = new Map<object, object[]>();
   const replacements = new Map<unknown, unknown>();
   if (isObject(root)) holders.set(root, []);
+  let count = 0;
   for (const value of holders.keys()) {
     const replacement = replace(value);
     if (replacement !== value) replacements.set(value, replacement);
-    for (const part of replacement === value ? listParts(value) : []) {
+    for (const part of replacement === value && count < limit ? listParts(value) : []) {
+      if (!Array.isArray(value) || isObject(part)) count += 1;
+      if (count > limit) break;
       if (!isObject(part)) continue;
       if (!holders.has(part)) holders.set(part, []);
       holders.get(part)?.push(value);
@@ -52,11 +60,11 @@ export function isObject(value: unknown): value is object {
 /** Returns the values in a container. Any other object has none. */
 function listParts(value: object): readonly unknown[] {
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === Map.prototype) return [...(value as Map<unknown, unknown>)].flat();
+  if (value instanceof Map && prototype === Map.prototype) return [...value.keys(), ...value.values()];
   if (prototype === Set.prototype) return [...(value as Set<unknown>)];
   if (prototype === Array.prototype) return Object.values(value);
   if (prototype !== Object.prototype && prototype !== null) return [];
-  return Object.values(Object.getOwnPropertyDescriptors(value)).map((field) => field.value);
+  return Object.getOwnPropertyNames(value).map((name) => Object.getOwnPropertyDescriptor(value, name)?.value);
 }
 
 function fill(copy: object, original: object, resolve: (value: unknown) => unknown): void {

@@ -15,7 +15,7 @@ import type { InvocationUpdate } from '../step/result.ts';
 import { save } from '../step/save.ts';
 import { formatName, isCurrent } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
-import type { AsyncCaller, RunnerHost } from './ports.ts';
+import type { RunnerHost } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';
 import type { AttemptOrder, Report } from './protocol.ts';
 
@@ -124,7 +124,7 @@ export class Attempts {
       attempt.outcome ??= 'stopped';
       this.#host.timers.clear(`timeout ${id}`);
       try {
-        this.#host.sandbox.asAttempt(attempt, () => attempt.work?.stop());
+        attempt.work?.stop();
       } catch (error) {
         this.#complain(name, `fails to stop "${child.id}": ${describeError(error)}`);
       }
@@ -136,23 +136,6 @@ export class Attempts {
   mute(name: string, key: string): void {
     const attempt = this.#actors.get(name)?.running.get(key);
     if (attempt !== undefined) attempt.isMuted = true;
-  }
-
-  /**
-   * Reports whether the running code may send an event through a ref, which it may have found in a module's variable.
-   * It logs each refusal.
-   * @param name the actor whose step or finished attempt has made the ref
-   */
-  admitEvent(name: string, event: AnyEventObject): boolean {
-    const caller = this.#host.sandbox.findCaller();
-    if (caller === undefined || !isLateSender(caller, name)) return true;
-    const { order } = caller.attempt as Attempt;
-    const advice = 'if a shared connection calls live code there, wrap that listener in AsyncResource.bind';
-    this.#complain(
-      name,
-      `ignores ${event?.type}, which was sent in the async context of an ended attempt of "${order.child.id}" of ${formatName(order.name)}; ${advice}`,
-    );
-    return false;
   }
 
   /** Stops all attempts, including those that are queued and have not started yet. */
@@ -205,8 +188,6 @@ export class Attempts {
         attempt.isMuted = true;
         return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
       }
-      // A running attempt may send in any async context, such as that of a queue which an earlier attempt has started.
-      if (attempt.outcome !== undefined && !this.admitEvent(name, event)) return;
       // A callback actor may run for days, so each event that it sends starts a new trace.
       context.sendLater(
         sender,
@@ -239,7 +220,7 @@ export class Attempts {
       startLogic: () => {
         // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
         self.on('*', (event) => this.#reportProgress(attempt, event));
-        actor.refs.connect(live, self, (call) => this.#host.sandbox.asAttempt(attempt, call));
+        actor.refs.connect(live, self);
         if (source.isPromise) xstate.identify(self, child.key, child.key);
         return xstate.startWork(self, logic);
       },
@@ -318,8 +299,8 @@ export class Attempts {
     this.#host.enqueue(attempt.order.name, () => {
       if (attempt.outcome !== undefined) return;
       try {
-        const { traced } = attempt;
-        this.#host.sandbox.asAttempt(attempt, traced === undefined ? call : () => traced.run(call));
+        if (attempt.traced === undefined) call();
+        else attempt.traced.run(call);
       } catch (error) {
         this.#settle(attempt, { error });
       }
@@ -339,16 +320,6 @@ export class Attempts {
 /** Reports whether an attempt has timed out, was stopped, or has failed and is retried. */
 function isAbandoned(attempt: Attempt): boolean {
   return attempt.outcome !== undefined && !attempt.isFinal;
-}
-
-/**
- * Reports whether an abandoned attempt is the sender of an event. Its async context alone does not show that: a shared
- * connection that the attempt has opened calls the listeners of live work in that context too.
- */
-function isLateSender(caller: AsyncCaller, name: string): boolean {
-  const attempt = caller.attempt as Attempt;
-  if (!isAbandoned(attempt)) return false;
-  return attempt.order.name === name || (attempt.source.isPromise && caller.isContinuation);
 }
 
 /** Builds the XState event that resolves or rejects an invoked child with the given result. */

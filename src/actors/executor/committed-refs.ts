@@ -11,8 +11,6 @@ type Watcher = {
   readonly key: string | undefined;
   readonly observer: Partial<Observer<unknown> & { emit(event: AnyEventObject): void }>;
   readonly view?: AttemptView | undefined;
-  /** Calls the observer on behalf of the attempt that has registered it. */
-  readonly run: (call: () => void) => void;
 };
 
 /**
@@ -32,7 +30,7 @@ export class CommittedRefs {
    * change the copy throw instead.
    * @param self the invoked child that is running in `live`. Its emitted events reach listeners in all copies
    */
-  connect(live: LiveActor, self?: xstate.Actor, run: Watcher['run'] = (call) => call()): void {
+  connect(live: LiveActor, self?: xstate.Actor): void {
     const view = self && new AttemptView(live);
     const refuse = (method: string) =>
       refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
@@ -61,7 +59,7 @@ export class CommittedRefs {
       const subscribe = (next?: unknown, error?: unknown, complete?: unknown) => {
         const observer = (typeof next === 'object' ? next : { next, error, complete }) as Watcher['observer'];
         const snapshot = getSnapshot();
-        if (snapshot.status === 'active') return this.#watch({ key, observer, view, run });
+        if (snapshot.status === 'active') return this.#watch({ key, observer, view });
         if (snapshot.status === 'done') observer.complete?.();
         if (snapshot.status === 'error') observer.error?.(snapshot.error);
         return { unsubscribe() {} };
@@ -69,7 +67,7 @@ export class CommittedRefs {
       const on = (type: string, listener: (event: AnyEventObject) => void) => {
         const emit = (event: AnyEventObject) =>
           type === '*' || type === event.type ? listener(live.withOwnRefs(event)) : undefined;
-        return this.#watch({ key, observer: { emit }, run });
+        return this.#watch({ key, observer: { emit } });
       };
       Object.assign(actor, { getSnapshot, getPersistedSnapshot, subscribe, on, stop: refuse('stop') });
     });
@@ -93,7 +91,7 @@ export class CommittedRefs {
         if (kind === 'complete' || kind === 'error') this.#watchers.delete(watcher);
         try {
           const snapshot = kind === 'next' ? watcher.view?.showSnapshot(value as xstate.Snapshot) : undefined;
-          watcher.run(() => watcher.observer[kind]?.((snapshot ?? value) as never));
+          watcher.observer[kind]?.((snapshot ?? value) as never);
         } catch (error) {
           onError(error);
         }
@@ -102,8 +100,7 @@ export class CommittedRefs {
   }
 
   #emit(key: string, event: AnyEventObject): void {
-    for (const watcher of [...this.#watchers])
-      if (watcher.key === key) watcher.run(() => watcher.observer.emit?.(event));
+    for (const watcher of [...this.#watchers]) if (watcher.key === key) watcher.observer.emit?.(event);
   }
 
   #watch(watcher: Watcher): { unsubscribe(): void } {

@@ -58,16 +58,6 @@ export type Sandbox = {
   as<T>(task: Task, call: () => T): T;
   /** Charges the running task's time from now on to an account, and returns the previous one. A task begins as `user`. */
   readonly chargeTo?: (account: Account) => Account;
-  /** Calls the code of an attempt, so that `findCaller` reports that attempt in all that the code starts. */
-  asAttempt(attempt: object, call: () => void): void;
-  /** Returns the attempt in whose async context the current code runs, if there is one. */
-  findCaller(): AsyncCaller | undefined;
-};
-
-export type AsyncCaller = {
-  readonly attempt: object;
-  /** Whether the code is known to continue a promise, as after `await`, and is no callback of a socket or a timer. */
-  readonly isContinuation: boolean;
 };
 
 /** A sandbox that enforces no deadline. It is used by the simulator, where steps take no time. */
@@ -78,6 +68,4 @@ export const NO_SANDBOX: Sandbox = {
   },
   isolate: (run) => run(),
   as: (_task, call) => call(),
-  asAttempt: (_attempt, call) => call(),
-  findCaller: () => undefined,
 };

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonText } from '../../../machines/json.ts';
 import { richText } from '../../protocol/rich-json.ts';
-import { type Codec, describeError } from '../model/values.ts';
+import { type Codec, describeError, isLongerThan } from '../model/values.ts';
 
 /** What the invocations of one actor may emit. Each event is sent to every node, so a loop must not flood them. */
 const LIMIT = { windowMs: 1000, events: 10_000, characters: 1024 * 1024 } as const;
@@ -26,8 +26,8 @@ export class ProgressEncoder {
     if (window.events > LIMIT.events) return this.#drop(`at most ${LIMIT.events} per second are allowed`);
     if (typeof event.type !== 'string') return this.#drop('each needs a type');
     try {
-      const text = richText(this.#codec.cleanErrors(event));
-      if (window.characters + text.length > LIMIT.characters)
+      const text = isLongerThan(event, LIMIT.characters) ? null : richText(this.#codec.cleanErrors(event));
+      if (text === null || window.characters + text.length > LIMIT.characters)
         return this.#drop(`at most ${LIMIT.characters} characters per second are allowed`);
       window.characters += text.length;
       return text;

@@ -1,4 +1,4 @@
-import { AsyncLocalStorage, AsyncResource, executionAsyncResource } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { existsSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { dirname } from 'node:path';
@@ -9,7 +9,7 @@ import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node
 import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { builtModuleFile } from '../../host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
-import type { AsyncCaller, Sandbox } from './ports.ts';
+import type { Sandbox } from './ports.ts';
 import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
 
@@ -34,10 +34,9 @@ export type SandboxOptions = {
   onSwitch?(task: Task | null): void;
 };
 
-/** The async context of user code: its task, the function that logs its uncaught errors, and its attempt. */
-type Blamed = { readonly task: Task; readonly warn: SandboxOptions['warn']; readonly attempt?: object };
+/** The async context of user code: its task, and the function that logs its uncaught errors. */
+type Blamed = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
 
-const NO_TASK: Task = { actor: '', id: 0 };
 const blame = new AsyncLocalStorage<Blamed | undefined>();
 /** Runs a function in the async context in which this module was loaded, which belongs to no request. */
 const outsideOfRequests = AsyncLocalStorage.snapshot();
@@ -57,11 +56,6 @@ let watchdog: { takeStack(): string | undefined } | null = null;
 /** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
 export function currentTask(): Task | undefined {
   return blame.getStore()?.task;
-}
-
-/** Builds the result of `Sandbox.findCaller`. Node.js reports the running promise only while an async hook is enabled. */
-export function describeCaller(attempt: object | undefined): AsyncCaller | undefined {
-  return attempt && { attempt, isContinuation: executionAsyncResource() instanceof Promise };
 }
 
 /**
@@ -144,8 +138,6 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
         onSwitch?.(null);
       }
     },
-    asAttempt: (attempt, call) => blame.run({ task: currentTask() ?? NO_TASK, warn, attempt }, call),
-    findCaller: () => describeCaller(blame.getStore()?.attempt),
     chargeTo(account) {
       const before = board.isRuntimeWork ? 'runtime' : 'user';
       board.isRuntimeWork = account === 'runtime';

@@ -1,6 +1,5 @@
 import { isError, isRejection, markRejection } from './error-fields.ts';
 import { type Codec, hasOnlyPublicFields, type Refs } from './values.ts';
-import { isDefinition } from './xstate-internals.ts';
 
 /** What one object held at the time of a capture. */
 type Contents = {
@@ -13,34 +12,43 @@ type Contents = {
 };
 
 /**
+ * The work after which a capture stops, counted in objects and their fields. Objects
+ * are read from the outside in, so a list is captured before its rows.
+ */
+export const MAX_EVENT_PARTS = 500_000;
+
+/**
  * A value as it was at one moment. XState handles an event within `send`, so the sender may then reuse its objects. A
  * durable actor handles the event later, and perhaps twice. `structuredClone` would refuse refs and functions, and would
- * lose classes and the identity of constants.
+ * lose classes and the identity of constants. An object that cannot be copied is passed on as it is.
  */
 export class Capture<T> {
-  /** False if the value has an instance of an unregistered class, whose changes may not be undone. */
-  readonly isComplete: boolean = true;
-  /** Set if the value has data that cannot be copied. It completes the sentence "the event …". */
-  readonly problem: string | undefined;
+  /** False if some changes may not be undone: the value is very large, or has an instance of an unregistered class. */
+  readonly isComplete: boolean;
   readonly #value: T;
   readonly #contents = new Map<unknown, Contents>();
 
   constructor(value: T, codec: Codec) {
     this.#value = value;
     const objects = new Set<object>(isData(value) ? [value] : []);
+    /** Whether each unregistered class has only public fields. Finding that out for every row would be slow. */
+    const classes = new Map<object, boolean>();
+    let size = 0;
     for (const object of objects) {
-      let contents: Contents;
-      try {
-        contents = readContents(object, codec);
-      } catch {
-        this.isComplete = false;
-        if (!isRecord(object)) continue;
-        contents = readFields(object);
+      const prototype = Object.getPrototypeOf(object);
+      let contents = classes.has(prototype) ? null : readContents(object, codec);
+      if (contents === null) {
+        if (!classes.has(prototype))
+          classes.set(prototype, hasOnlyPublicFields(prototype?.constructor ?? Object));
+        if (classes.get(prototype) && isRecord(object)) contents = readFields(object);
       }
-      this.#contents.set(object, contents);
-      for (const part of contents.parts) if (isData(part)) objects.add(part);
+      if (contents !== null) this.#contents.set(object, contents);
+      for (const part of contents?.parts ?? [])
+        if (objects.size < MAX_EVENT_PARTS && isData(part)) objects.add(part);
+      size += 1 + (Array.isArray(object) ? 0 : (contents?.parts.length ?? 0));
+      if (size >= MAX_EVENT_PARTS) break;
     }
-    this.problem = this.isComplete ? undefined : this.#findProblem();
+    this.isComplete = classes.size === 0 && size < MAX_EVENT_PARTS;
   }
 
   /** Returns the value as it was. Only the objects that have changed since, and those that hold them, are copies. */
@@ -63,19 +71,6 @@ export class Capture<T> {
     return copies.get(this.#value) as T;
   }
 
-  /** Errors are not searched: they often carry the client or the request that has failed. Machines never change. */
-  #findProblem(): string | undefined {
-    const values = new Set<unknown>([this.#value]);
-    for (const value of values) {
-      if (!isData(value) || isError(value) || isRejection(value) || isDefinition(value)) continue;
-      const contents = this.#contents.get(value);
-      if (contents === undefined && !isHandle(value))
-        return `has an instance of ${value.constructor?.name}, whose state cannot be copied; use plain data, give the class encode and decode in meta.classes, or share the instance as a function that returns it`;
-      for (const part of contents?.parts ?? []) values.add(part);
-    }
-    return undefined;
-  }
-
   #listHolders(): ReadonlyMap<unknown, readonly [unknown, Contents][]> {
     const holders = new Map<unknown, [unknown, Contents][]>();
     for (const object of this.#contents.keys()) holders.set(object, []);
@@ -89,34 +84,32 @@ function isData(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !('sessionId' in value && 'getSnapshot' in value);
 }
 
-/** Reports whether an instance is an emitter or an object of the platform, such as a socket. A copy would not work. */
-function isHandle(instance: object): boolean {
-  if ([Array, Map, Set, Date].some((container) => instance instanceof container)) return false;
-  return Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance;
-}
-
-/** Reports whether an instance is only data in public fields. */
+/** Reports whether an instance is only data. A copy of an emitter or of an object of the platform would not work. */
 function isRecord(instance: object): boolean {
-  if (isHandle(instance)) return false;
+  if (Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance) return false;
   return (
     Object.getOwnPropertySymbols(instance).length === 0 &&
     Object.values(Object.getOwnPropertyDescriptors(instance)).every(
       (field) => 'value' in field && typeof field.value !== 'function',
-    ) &&
-    hasOnlyPublicFields(Object.getPrototypeOf(instance).constructor ?? Object)
+    )
   );
 }
 
-/** @throws Unstorable for an instance of an unregistered class */
-function readContents(object: object, codec: Codec): Contents {
+/** Returns null for an instance of an unregistered class. */
+function readContents(object: object, codec: Codec): Contents | null {
   const prototype = Object.getPrototypeOf(object);
   if (prototype === Object.prototype || prototype === null || isError(object)) return readFields(object);
   if (prototype === Array.prototype) return readArray(object as unknown[]);
   if (prototype === Map.prototype) return readMap(object as Map<unknown, unknown>);
   if (prototype === Set.prototype) return readSet(object as Set<unknown>);
   if (prototype === Date.prototype) return readDate(object as Date);
-  if (object instanceof Uint8Array) return readBytes(object);
-  return readEncoded(object, codec);
+  try {
+    const isBinary =
+      object instanceof ArrayBuffer || (ArrayBuffer.isView(object) && !(object instanceof DataView));
+    return isBinary ? readBytes(object) : readEncoded(object, codec);
+  } catch {
+    return null;
+  }
 }
 
 /** Reads the own fields of an object. No getter runs. */
@@ -149,13 +142,15 @@ function readArray(array: readonly unknown[]): Contents {
 }
 
 function readMap(map: ReadonlyMap<unknown, unknown>): Contents {
-  const parts = [...map].flat();
+  const list = () => [...map.keys(), ...map.values()];
+  const { size } = map;
+  const parts = list();
   return {
     parts,
-    hasChanged: () => differ(parts, [...map].flat()),
+    hasChanged: () => differ(parts, list()),
     create: () => new Map(),
     fill(copy: Map<unknown, unknown>, values) {
-      for (let at = 0; at < values.length; at += 2) copy.set(values[at], values[at + 1]);
+      for (let at = 0; at < size; at += 1) copy.set(values[at], values[size + at]);
     },
   };
 }
@@ -177,11 +172,17 @@ function readDate(date: Date): Contents {
   return { parts: [], hasChanged: () => !Object.is(time, date.getTime()), create: () => new Date(time) };
 }
 
-function readBytes(bytes: Uint8Array): Contents {
+function readBytes(binary: ArrayBuffer | ArrayBufferView): Contents {
   // The `slice` of a `Buffer` would share its memory.
-  const copy = (source: Uint8Array) => Uint8Array.prototype.slice.call(source);
-  const saved = copy(bytes);
-  return { parts: [], hasChanged: () => differ(saved, bytes), create: () => copy(saved) };
+  const copy = (source: typeof binary) =>
+    source instanceof ArrayBuffer ? source.slice(0) : Uint8Array.prototype.slice.call(source);
+  const bytesOf = (source: typeof binary) =>
+    source instanceof ArrayBuffer
+      ? Buffer.from(source)
+      : Buffer.from(source.buffer, source.byteOffset, source.byteLength);
+  const saved = copy(binary);
+  const hasChanged = () => saved.byteLength !== binary.byteLength || !bytesOf(saved).equals(bytesOf(binary));
+  return { parts: [], hasChanged, create: () => copy(saved) };
 }
 
 /** Reads any other storable object, such as an instance of a registered class. */

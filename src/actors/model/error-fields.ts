@@ -66,6 +66,11 @@ export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }
 
+/** Reports whether an object is an HTTP response that refers to its request, and so to its credentials. */
+export function isExchange(value: object): boolean {
+  return 'headers' in value && ('request' in value || 'config' in value || 'req' in value);
+}
+
 /**
  * Returns the named fields of an object, without credentials and without values that cannot be stored. An extra field
  * `leftOut` lists the paths of anything omitted. Fields that need no change are not copied.

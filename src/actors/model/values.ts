@@ -1,8 +1,15 @@
 import { DevalueError, parse, stringify } from 'devalue';
 import { plainText } from '../../protocol/rich-json.ts';
-import { define, replaceObjects } from '../../util/containers.ts';
+import { define, isObject, replaceObjects } from '../../util/containers.ts';
 import { UsageError } from '../../util/usage.ts';
-import { hideCredentials, isError, isRejection, markRejection, selectFields } from './error-fields.ts';
+import {
+  hideCredentials,
+  isError,
+  isExchange,
+  isRejection,
+  markRejection,
+  selectFields,
+} from './error-fields.ts';
 import { applyPatches, formatPath, isFlatJson, type Patches, Splitter } from './patches.ts';
 import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
 
@@ -428,12 +435,60 @@ function isBuffer(value: object): value is Buffer {
   return typeof Buffer === 'function' && Buffer.isBuffer(value);
 }
 
+/**
+ * The maximum length of a value that the history, a log or a trace shows, in characters. Events sent over HTTP are always
+ * shorter than this, but an import can be longer.
+ */
+export const MAX_SHOWN_LENGTH = 1100 * 1024;
+
+/** Returns a value as plain JSON for display. Of a long one, only the type remains. */
+export function shortText(value: unknown): string {
+  if (!isLongerThan(value, MAX_SHOWN_LENGTH)) return plainText(value);
+  const { type } = value as Fields;
+  return plainText({ type: typeof type === 'string' ? type : undefined, truncated: true });
+}
+
+/**
+ * Reports whether a low estimate of a value's JSON exceeds `limit` characters, and reads no more than that. It calls
+ * `toJSON`. Errors and HTTP exchanges do not count, because `selectFields` shortens them.
+ */
+export function isLongerThan(root: unknown, limit: number): boolean {
+  if (!isObject(root)) return typeof root === 'string' && root.length > limit;
+  const objects = new Set<object>([[root]]);
+  let length = 0;
+  for (const object of objects) {
+    for (const [name, part] of listJsonParts(object)) {
+      if (part === undefined || typeof part === 'function') continue;
+      length += 2 + (typeof name === 'string' ? name.length + 3 : 0);
+      if (typeof part === 'string') length += part.length;
+      else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) length += 2 * part.byteLength;
+      else if (isObject(part)) objects.add(part);
+      if (length > limit) return true;
+    }
+  }
+  return false;
+}
+
+function listJsonParts(object: object): Iterable<readonly [name: unknown, part: unknown]> {
+  if (Array.isArray(object) || object instanceof Map) return object.entries();
+  if (object instanceof Set) return [...object].entries();
+  if (isError(object) || isRejection(object) || isExchange(object)) return [];
+  try {
+    const { toJSON } = object as Fields;
+    const json: unknown = typeof toJSON === 'function' ? toJSON.call(object, '') : object;
+    return json === object ? Object.entries(object) : [[0, json]];
+  } catch {
+    // The caller meets the same error if it serializes this object.
+    return [];
+  }
+}
+
 /** Returns a message for any thrown value, even one that is not an `Error`. Credentials in it are hidden. */
 export function describeError(error: unknown): string {
   try {
     const { message } = (error ?? {}) as { readonly message?: unknown };
     if (typeof message === 'string') return hideCredentials(message);
-    return hideCredentials(typeof error === 'object' ? plainText(error) : String(error));
+    return hideCredentials(typeof error === 'object' ? shortText(error) : String(error));
   } catch {
     return 'a value that cannot be shown';
   }

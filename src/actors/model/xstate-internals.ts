@@ -370,11 +370,6 @@ export function machineOf(logic: unknown): AnyStateMachine | null {
   return (logic as Partial<AnyStateMachine> | undefined)?.root?.machine ?? null;
 }
 
-/** Reports whether an object is a machine or one of its state nodes. Each snapshot of a machine refers to both. */
-export function isDefinition(value: object): boolean {
-  return ('getStateNodeById' in value && 'root' in value) || ('ownEvents' in value && 'machine' in value);
-}
-
 /** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
 export const INLINE_INVOKE = 'xstate.invoke.';
 /** The prefix of the stored `src` of a child whose logic was passed inline to `spawnChild`. */

@@ -15,7 +15,7 @@ import {
   splitName,
   type TimerRecord,
 } from '../model/record.ts';
-import { plainText, type Refs, refusing, Unstorable } from '../model/values.ts';
+import { type Refs, refusing, shortText, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { DerivedKeys } from './keys.ts';
@@ -345,11 +345,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
         ? undefined
         : { ...(record?.invocation ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
     this.children.set(child.sessionId, { actor: child, logic, record, invocation });
-    const forward = (event: AnyEventObject) => {
-      const captured = this.#capture(event);
-      if (captured.problem === undefined) this.forCallbacks.push([child.sessionId, captured]);
-      else this.#fault ??= new Unstorable(`the event ${event.type} ${captured.problem}`);
-    };
+    const forward = (event: AnyEventObject) =>
+      void this.forCallbacks.push([child.sessionId, this.#capture(event)]);
     child.logic = kind === null ? logic : xstate.withoutWork(logic, kind, forward);
   }
 
@@ -479,10 +476,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   log(...parts: unknown[]): void {
-    this.#context.log(
-      this.name,
-      parts.map((part) => (typeof part === 'string' ? part : plainText(part))).join(' '),
-    );
+    const format = (part: unknown) => (typeof part === 'string' ? part : shortText(part));
+    this.runAs('runtime', () => this.#context.log(this.name, parts.map(format).join(' ')));
   }
 
   addressOf(value: object): (Address & readonly string[]) | undefined {
@@ -522,13 +517,14 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * Replaces the actor refs in `value` with this in-memory copy's own refs. Each step and each invocation has its own
    * copy of the actor. XState compares refs by identity, so a copy must see only one ref per actor.
    */
-  withOwnRefs<T>(value: T): T {
-    return replaceObjects(value, (one) => {
+  withOwnRefs<T>(value: T, limit?: number): T {
+    const toOwnRef = (one: object) => {
       const address = this.addressOf(one);
       if (address === undefined) return one;
       const own = address[0] === this.name ? this.findActor(address[1]) : undefined;
       return own ?? (this.phase === 'ended' ? this.#remember(one as Actor, address) : this.refOf(address));
-    });
+    };
+    return replaceObjects(value, toOwnRef, limit);
   }
 
   /** Returns this copy's one ref with this `sessionId`. Refs are held weakly, because a callback may run for days. */
@@ -583,7 +579,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   #recordEmitted(event: AnyEventObject): void {
     try {
-      this.emitted.push(richText(this.types.codec.cleanErrors(event, this)));
+      this.emitted.push(this.runAs('runtime', () => richText(this.types.codec.cleanErrors(event, this))));
     } catch (error) {
       // XState would only report the error of a listener.
       this.#fault ??= error as Error;
@@ -591,7 +587,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   #capture(event: AnyEventObject): Capture<AnyEventObject> {
-    return new Capture(event, this.types.codec);
+    return this.runAs('runtime', () => new Capture(event, this.types.codec));
   }
 
   #addRef(child: Actor): Actor {
@@ -651,7 +647,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   #encodeInput({ options }: Actor): string | null {
     try {
-      return this.types.codec.encode(options.input ?? null, String, this);
+      return this.runAs('runtime', () => this.types.codec.encode(options.input ?? null, String, this));
     } catch (error) {
       // A child machine may get an input that it does not store. For an invocation, saving reports the error.
       if (error instanceof Unstorable) return null;

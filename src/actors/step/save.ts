@@ -14,7 +14,7 @@ import {
   encodeView,
   type TimerRecord,
 } from '../model/record.ts';
-import { type Refs, Unstorable } from '../model/values.ts';
+import { isLongerThan, type Refs, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { type LiveActor, type LiveChild, MAX_PARTS, TOO_MANY_PARTS } from './live-actor.ts';
@@ -248,16 +248,24 @@ class Saver {
       if (lost.length > 0) data.$lost = Object.fromEntries(lost);
       return codec.encode(data, (path) => `${describePath(path, events)} of its child "${actor.id}"`, refs);
     };
+    // The parent has already received the child's results in events, and rarely reads these fields from the child.
+    // So if one cannot be stored, drop it instead of failing the step. Reading a dropped field throws an error.
+    const results = [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])];
+    // Bytes are stored more compactly than JSON shows them.
+    const huge = results.filter((name) => isLongerThan(data[name], 2 * MAX_ROW_LENGTH));
     try {
-      return encode();
+      const text = huge.length === 0 ? encode() : null;
+      if (text !== null && text.length <= MAX_ROW_LENGTH) return text;
     } catch (fault) {
       if (!(fault instanceof Unstorable)) throw fault;
     }
-    // The parent has already received the child's results in events, and rarely reads the fields below from the child.
-    // So if one cannot be serialized, drop it instead of failing the step. Reading a dropped field throws an error.
-    for (const name of [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])]) {
+    for (const name of results) {
+      const pathOf = (path: string) => `${name}${path} of the child "${actor.id}"`;
       try {
-        codec.encode(data[name], (path) => `${name}${path} of the child "${actor.id}"`, this.#live);
+        if (huge.includes(name) || codec.encode(data[name], pathOf, this.#live).length > MAX_ROW_LENGTH)
+          throw new Unstorable(
+            `${pathOf('')} cannot be stored: it has more than ${MAX_ROW_LENGTH} characters`,
+          );
       } catch (fault) {
         if (!(fault instanceof Unstorable)) throw fault;
         lost.push([name, fault.message]);

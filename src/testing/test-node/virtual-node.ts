@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { launchInProcess } from '../../actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
-import { describeCaller } from '../../actors/executor/sandbox.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Logger } from '../../host/log.ts';
 import { MachineDate, sleepReally } from '../../host/test-clock.ts';
@@ -20,8 +19,6 @@ import { Prng } from '../../util/prng.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import { PLAIN, SimulatedDrive } from '../simulator/drive.ts';
 import type { VirtualTime } from './virtual-time.ts';
-
-const runningAttempt = new AsyncLocalStorage<object>();
 
 export const NO_PEERS: PeerTransport = {
   address: '',
@@ -161,8 +158,6 @@ export class VirtualNode {
         ...NO_SANDBOX,
         isolate: AsyncLocalStorage.snapshot(),
         as: (_task, call) => this.#date.run(call),
-        asAttempt: (attempt, call) => runningAttempt.run(attempt, call),
-        findCaller: () => describeCaller(runningAttempt.getStore()),
       },
       onError: this.#options.onError,
       calls: createServerCalls(types),

@@ -5,6 +5,7 @@ import {
   type AnyStateMachine,
   assign,
   createMachine,
+  emit,
   fromCallback,
   fromPromise,
   log,
@@ -14,13 +15,14 @@ import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { Executor } from '../../../src/actors/executor/executor.ts';
 import { launchInProcess } from '../../../src/actors/executor/in-process.ts';
-import { NO_SANDBOX } from '../../../src/actors/executor/ports.ts';
+import { NO_SANDBOX, type Sandbox } from '../../../src/actors/executor/ports.ts';
 import type { Report } from '../../../src/actors/executor/protocol.ts';
 import { Runner } from '../../../src/actors/executor/runner.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { listInvocations, parseDetails } from '../../../src/actors/model/record.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../../src/actors/owner/attempts.ts';
 import { CulpritSearch } from '../../../src/actors/owner/culprit-search.ts';
+import type { Account } from '../../../src/actors/step/live-actor.ts';
 import { Schedule, simulatedTimers } from '../../../src/testing/simulator/schedule.ts';
 import { SOAK } from '../../support/more.ts';
 import { MemoryOwner, tickingClock } from '../memory-owner.ts';
@@ -652,4 +654,26 @@ it('a search finds the one invocation that ends the executor from shared code, a
     expect(rounds).toBeLessThanOrEqual(Math.log2(count) + 4);
   });
   fc.assert(property);
+});
+
+it("charges only a machine's own work to the deadline of its step", async () => {
+  let account: Account = 'user';
+  const sandbox: Sandbox = {
+    ...NO_SANDBOX,
+    as(_task, call) {
+      account = 'user';
+      return call();
+    },
+    chargeTo(next) {
+      const before = account;
+      account = next;
+      return before;
+    },
+  };
+  const charges = new Set<string>();
+  const toJSON = () => void charges.add(`JSON: ${account}`);
+  const actions = [log(), emit(({ event }) => event), () => charges.add(`action: ${account}`)];
+  const invoke = { src: fromPromise(async () => ({ toJSON })), onDone: { actions } };
+  await new MemoryOwner([createMachine({ id: 't', invoke } as never)], { sandbox }).create('t/a');
+  expect([...charges].sort()).toEqual(['JSON: runtime', 'action: user']);
 });
