@@ -327,6 +327,23 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/actors/owner/outbox.test.ts',
     title: 'no event vanishes or arrives twice',
   },
+  // Events and timers keep their order.
+  {
+    name: 'a timer overtakes stored events',
+    file: 'src/actors/owner/outbox.ts',
+    search: 'if (mailbox === undefined || !hasUndelivered(mailbox)) return false;',
+    replace: 'if (mailbox === undefined || dueMs > 0) return false;',
+    test: 'test/regressions/timer-overtakes-an-earlier-event.test.ts',
+    title: 'keep the order of stock XState',
+  },
+  {
+    name: 'a timer overtakes events that are loaded late',
+    file: 'src/actors/owner/queue.ts',
+    search: 'Math.min(nowMs, cause.message.sentMs)',
+    replace: 'nowMs',
+    test: 'test/testing/simulator/actor-run.test.ts',
+    title: 'timers keep their order',
+  },
   // A timer survives a restart.
   {
     name: 'a restart loses the timers of actors in the checkpoint',

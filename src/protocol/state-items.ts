@@ -40,7 +40,7 @@ function isEncodedListing(listing: unknown): boolean {
 }
 
 export function isOutboxMessage(value: unknown): boolean {
-  if (!isFields(value)) return false;
+  if (!isFields(value) || typeof value.sentMs !== 'number') return false;
   const { id, from, to, event, child = '', invocation = '', idempotencyKey = '' } = value;
   return [id, from, to, event, child, invocation, idempotencyKey].every((field) => typeof field === 'string');
 }

@@ -13,7 +13,10 @@ const row = { view: '{}', details: '', dueMs: null, needsRecovery: false, summar
 
 it.for<[string, (id: string) => Partial<ActorChange>]>([
   ['a long history', () => ({ step: { cause: toJson('x'.repeat(5000)), limit: 1000 } })],
-  ['many dead letters', (id) => ({ sent: [{ id, from: name, to: name, event: '{}', isDeadLetter: true }] })],
+  [
+    'many dead letters',
+    (id) => ({ sent: [{ id, from: name, to: name, sentMs: 0, event: '{}', isDeadLetter: true }] }),
+  ],
 ])('an actor with %s is deleted in slices, and stays whole until the last one', ([, grow]) => {
   const state = new ReplicatedState();
   const apply = (change: Partial<ActorChange>) => {

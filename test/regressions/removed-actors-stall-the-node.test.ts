@@ -105,7 +105,13 @@ it('messages and dead letters behind many removed ones are read in slices, deliv
     for (let number = 0; number < MANY; number += 1)
       for (const index of ['waiting', 'dead-letters'])
         items.set(`${index}/3/t/a/${timeField(0)}${number}`, undefined);
-    const sent = ['GO', 'UNKNOWN'].map((id) => ({ id, from: 't/b', to: 't/a', event: `{"type":"${id}"}` }));
+    const sent = ['GO', 'UNKNOWN'].map((id) => ({
+      id,
+      from: 't/b',
+      to: 't/a',
+      sentMs: 0,
+      event: `{"type":"${id}"}`,
+    }));
     tables.outbox.apply({ name: 't/b', timeMs: 0, sent }, 1);
     const query = { to: 't/a', isDeadLetter: false, after: null, limit: 9, characters: 99 };
     const read = tables.view(({ outbox }) => outbox.read(query));

@@ -35,7 +35,7 @@ it.each([
   // The mailbox is full, and takes no memory because all messages share one text.
   const event = JSON.stringify({ type: 'TOLD', padding: 'x'.repeat(1_000_000) });
   for (let id = 0; id < 1000; id += 1)
-    owner.outbox.set(`${id}`, { id: `${id}`, from: 'a/a', to: 'inbox/a', event });
+    owner.outbox.set(`${id}`, { id: `${id}`, from: 'a/a', to: 'inbox/a', sentMs: 0, event });
   await owner.failover();
 
   await owner.create('sender/a');

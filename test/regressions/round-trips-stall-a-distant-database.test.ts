@@ -90,7 +90,7 @@ it('polls for timers do not pile up in a slow store, and none is lost', () => {
   const polls: Parameters<ActorStore['dueTimers']>[2][] = [];
   const store: Partial<ActorStore> = { dueTimers: (_nowMs, _limit, done) => void polls.push(done) };
   const host = { timers: simulatedTimers(schedule, (run) => run()), wallMs: () => schedule.nowMs };
-  const poller = new TimerPoller(store as never, host as never, { length: 0 } as never);
+  const poller = new TimerPoller(store as never, host as never, {} as never);
   for (const dueMs of range(10)) {
     poller.pollAt(dueMs);
     schedule.runNext(schedule.nowMs + 1000);

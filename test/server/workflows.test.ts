@@ -1,4 +1,3 @@
-import { AsyncResource, createHook } from 'node:async_hooks';
 import { EventEmitter, on as iterate, once } from 'node:events';
 import { request } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -10,6 +9,7 @@ import {
   enqueueActions,
   fromCallback,
   fromPromise,
+  log,
   sendParent,
   sendTo,
   spawnChild,
@@ -188,20 +188,17 @@ describe('events', () => {
   class Rows extends Array {}
 
   it.each(Object.entries({ Hidden, Bound, Rows }))(
-    'an event with an instance of %s, which has no copy, is refused',
+    'an event with an instance of %s, which has no copy, arrives with that instance',
     async (_, Batch) => {
-      const src = fromCallback(({ sendBack, receive }) =>
-        receive(({ get }: Any) => sendBack({ type: 'ROWS', batch: get() })),
-      );
+      const batch = new Batch();
+      const src = fromCallback(({ sendBack, receive }) => receive(sendBack));
       const on = {
-        PASS: { actions: sendTo('echo', { type: 'ROWS', batch: new Batch() }) },
-        SHARE: { actions: sendTo('echo', { type: 'ROWS', get: () => new Batch() }) },
+        PASS: { actions: sendTo('echo', { type: 'ROWS', batch }) },
+        ROWS: { actions: assign({ isSame: ({ event }: Any) => event.batch === batch }) },
       };
       const { actor, reaches } = await serve(machine({ invoke: { id: 'echo', src }, on }));
-      const problem = `the event ROWS has an instance of ${Batch.name}`;
-      await expect(actor.send({ type: 'PASS' })).rejects.toThrow(problem);
-      await actor.send({ type: 'SHARE' });
-      await reaches({ status: 'error', error: expect.stringContaining(problem) });
+      await actor.send({ type: 'PASS' });
+      await reaches({ context: { isSame: true } });
     },
   );
 
@@ -216,80 +213,65 @@ describe('events', () => {
     expect((await actor.history()).at(-1)?.emitted).toMatchObject([{ batch: [1, 2] }]);
   });
 
-  it('a stopped attempt sends nothing through a variable that an action sets', async () => {
-    let parent: Any;
-    const waiting: ((value?: unknown) => void)[] = [];
-    const src = fromPromise(async ({ signal }) => {
-      const attempt = waiting.length;
-      const answer = () => parent.send({ type: 'ROWS', rows: [attempt] });
-      if (attempt === 0) signal.addEventListener('abort', answer);
-      await new Promise((resolve) => waiting.push(resolve));
-      answer();
+  it('actions send from a shared queue that a cancelled promise has started', async () => {
+    const queue = new EventEmitter();
+    const src = fromPromise(async () => {
+      for await (const [job] of iterate(queue, 'job')) job();
     });
-    const entry = ({ self }: Any) => {
-      parent = self;
-    };
-    const { actor, reaches } = await serve(
+    const actions = ({ self }: Any) => queue.emit('job', () => self.send({ type: 'ROWS', rows: [1] }));
+    const { actor, client } = await serve(
       machine({
-        entry,
-        invoke: { src },
-        on: { ROWS: { actions: collect } },
+        initial: 'idle',
+        states: { idle: { on: { ASK: 'asking' } }, asking: { invoke: { src }, on: { CANCEL: 'idle' } } },
+        on: { MAIL: { actions }, ROWS: { actions: collect } },
       }),
     );
-    await actor.pause();
-    await actor.resume();
-    await expect.poll(() => waiting.length, PATIENT).toBe(2);
-    for (const resume of waiting) resume();
-    await reaches({ invocations: [] });
-    expect((await actor.getSnapshot())?.context.got).toEqual([1]);
+    await actor.send({ type: 'ASK' });
+    await expect.poll(() => queue.listenerCount('job'), PATIENT).toBe(1);
+    await actor.send({ type: 'CANCEL' });
+    for (const one of [client.actor('t', 'b'), actor]) {
+      await one.send({ type: 'MAIL' });
+      await expect.poll(() => one.getSnapshot(), PATIENT).toMatchObject({ context: { got: [1] } });
+    }
   });
 
-  it('live work sends from the listener of a connection that a stopped attempt has opened', async () => {
-    const listeners: (() => void)[] = [];
-    let connection: AsyncResource | undefined;
-    const src = fromPromise(({ input }: Any) => {
-      const attempt = listeners.length;
-      connection ??= new AsyncResource('connection');
-      return new Promise(() => listeners.push(() => input.send({ type: 'ROWS', rows: [attempt] })));
-    });
+  it('a large output reaches the machine, and is serialized for neither history, log nor store', async () => {
+    let reads = 0;
+    const toJSON = () => (reads += 1);
+    const output = { body: Buffer.alloc(10 * MIB), more: { last: { toJSON } } };
+    const actions = [log(), assign({ size: ({ event }: Any) => event.output.body.length })];
     const { actor, reaches } = await serve(
-      machine({ invoke: { src, input: ({ self }: Any) => self }, on: { ROWS: { actions: collect } } }),
+      machine({ invoke: { id: 'file', src: fromPromise(async () => output), onDone: { actions } } }),
     );
-    await actor.pause();
-    await actor.resume();
-    await expect.poll(() => listeners.length, PATIENT).toBe(2);
-    for (const listener of listeners) connection?.runInAsyncScope(listener);
-    await reaches({ context: { got: [1] } });
+    await reaches({ context: { size: 10 * MIB } });
+    expect((await actor.history()).at(-1)?.event).toEqual({
+      type: 'xstate.done.actor.file',
+      truncated: true,
+    });
+    expect(reads).toBe(0);
   });
 
-  it('a retry sends from the listener of a read loop that the failed attempt has started', async () => {
-    const socket = new EventEmitter();
-    let listener: ((rows: number[]) => void) | undefined;
-    let loop: Promise<void> | undefined;
-    const read = async () => {
-      for await (const rows of iterate(socket, 'data')) listener?.(rows);
+  it('an overdue timer fires between the earlier and the later events', async () => {
+    const on = {
+      ROWS: { actions: collect },
+      TELL: {
+        actions: sendTo(
+          ({ system }) => system.get('t/a'),
+          ({ event }) => ({ ...event, type: 'ROWS' }),
+        ),
+      },
     };
-    const src = fromPromise(async ({ input }: Any) => {
-      if (loop === undefined) {
-        loop = read();
-        throw new Error('try again');
-      }
-      await new Promise((resolve) => {
-        listener = (rows) => resolve(input.send({ type: 'ROWS', rows }));
-        socket.emit('data', 1);
-      });
-    });
-    // An executor process has such a hook. Node.js 24 does not report the running promise without one.
-    const hook = createHook({ init() {} }).enable();
-    onTestFinished(() => void hook.disable());
-    const config = {
-      meta: { sources: { src: { retries: 1, backoffMs: 1 } } },
-      invoke: { src: 'src', input: ({ self }: Any) => self },
-      on: { ROWS: { actions: collect } },
-    };
-    const { actor, reaches } = await serve(machine(config, { src }));
-    await reaches({ invocations: [] });
-    expect((await actor.getSnapshot())?.context.got).toEqual([1]);
+    const { actor, client, reaches } = await serve(machine({ meta: { creation: 'explicit' }, on }));
+    const teller = client.actor('t', 'b');
+    await teller.create();
+    const { snapshot = {} } = (await actor.export()) ?? {};
+    await actor.delete();
+    await teller.send({ type: 'TELL', rows: ['early'] });
+    const due = Date.now() + 1;
+    await expect.poll(Date.now, PATIENT).toBeGreaterThan(due);
+    await teller.send({ type: 'TELL', rows: ['late'] });
+    await actor.create({ snapshot, timers: [{ event: { type: 'ROWS', rows: ['timer'] }, due }] });
+    await reaches({ context: { got: ['early', 'timer', 'late'] } });
   });
 
   it('a callback receives and sends the snapshot of a machine', async () => {

@@ -26,10 +26,14 @@ export class BackPressure {
     this.#host = host;
   }
 
-  /** Delays the actor's incoming messages until the mailbox of `receiver` has room. Its other events still run. */
+  /** Delays the actor's incoming messages until the mailbox of `receiver` has room. Its timers wait for them. */
   holdMessage(name: string, receiver: string): void {
     const resume = () => this.#host.outbox.resume(name);
     this.#add(`message ${name}`, { receiver, hasChanged: () => false, resume });
+  }
+
+  holdsMessages(name: string): boolean {
+    return this.#senders.has(`message ${name}`);
   }
 
   /** Blocks the job's actor until the mailbox of `receiver` has room. The actor can still be paused or deleted. */

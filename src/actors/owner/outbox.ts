@@ -2,19 +2,24 @@ import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../machine
 import type { Notice } from '../../protocol/notice.ts';
 import { counted } from '../../util/format.ts';
 import type { JobCause } from '../executor/protocol.ts';
+import { splitName } from '../model/record.ts';
 import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';
 import { type Edit, formatName } from '../step/step.ts';
+import { FairQueue, type Flow } from './fair-queue.ts';
 import type { ActorStore } from './store.ts';
 
 /** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
 const FULL = { messages: 100_000, characters: 1_000_000_000 } as const;
-/** The limit on messages loaded into memory, for all receivers together. Each batch may exceed it by one message. */
+/** The limit on messages loaded into memory, for all receivers together. The last batch may exceed it. */
 const IN_MEMORY = { messages: 4096, characters: 16_000_000 } as const;
 /** The fraction of the free memory budget that one batch may use, so that a busy receiver cannot starve the others. */
 const WINDOW_SHARE = 1 / 16;
+/** The limits on loaded messages for the levels of a flow: in total, from one type to another, and from one sender. */
+const QUOTAS = [IN_MEMORY.messages, IN_MEMORY.messages / 2, IN_MEMORY.messages / 4];
 
 /** A batch of one receiver's messages, from the time it is read from the store until its deliveries are committed. */
 type Window = {
+  readonly flow: Flow;
   /** The number of messages in the batch whose delivery has not finished. */
   open: number;
   /** The batch's share of the memory budget, in messages and in characters. */
@@ -25,7 +30,11 @@ type Window = {
 };
 
 /** The message counts and the delivery state for one receiver. The messages themselves are in the store. */
-type Mailbox = { -readonly [Field in keyof MailboxCounts]: MailboxCounts[Field] } & {
+type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: MailboxCounts[Field] } & {
+  /** The flow of the latest sender, or of a timer that waits for these messages. */
+  flow: Flow;
+  /** The due time of that timer, or null. */
+  timerDueMs: number | null;
   /** Whether there are dead letters that this owner has not yet tried to redeliver. */
   hasUntried: boolean;
   /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
@@ -52,6 +61,10 @@ export type OutboxHost = {
    * @returns false if queuing is delayed. The batch then ends with this message, so that no later one overtakes it
    */
   deliver(message: OutboxMessage): boolean;
+  /** @see JobQueue.setMessageFlow */
+  setMessageFlow(name: string, flow: Flow): void;
+  /** Called when no message delays the actor's timer any more. */
+  releaseTimer(name: string, dueMs: number): void;
   notify(notice: Notice): void;
 };
 
@@ -71,8 +84,8 @@ export class Outbox {
   readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
   readonly #host: OutboxHost;
   readonly #mailboxes = new Map<string, Mailbox>();
-  /** The mailboxes that have messages to load and are waiting for memory budget, oldest first. */
-  readonly #ready = new Set<Mailbox>();
+  /** The mailboxes that have messages to load and are waiting for memory budget. */
+  readonly #ready = new FairQueue<Mailbox>(QUOTAS);
   readonly #free: { messages: number; characters: number } = { ...IN_MEMORY };
   #isFilling = false;
 
@@ -98,14 +111,14 @@ export class Outbox {
 
   /** Adds newly stored messages to their receivers' counts, and starts delivering them. */
   add(arrivals: readonly MailboxCounts[]): void {
-    for (const { to, waiting, characters, deadLetters } of arrivals) {
+    for (const { to, sender, waiting, characters, deadLetters } of arrivals) {
       const mailbox = this.#mailboxes.get(to) ?? createMailbox(to);
       this.#mailboxes.set(to, mailbox);
       mailbox.waiting += waiting;
       mailbox.characters += characters;
       mailbox.deadLetters += deadLetters;
       mailbox.hasUntried ||= deadLetters > 0;
-      this.#schedule(mailbox);
+      this.#joinFlow(mailbox, flowOf(to, sender));
     }
     this.#fill();
   }
@@ -113,6 +126,24 @@ export class Outbox {
   /** Reports whether an actor's mailbox is full, even if another process owns the actor. */
   isFull(name: string): boolean {
     return this.#isFull(name) || this.#store.share?.isFull(name) === true;
+  }
+
+  /** Reports whether a timer must wait, because undelivered messages may be older. If so, `releaseTimer` follows. */
+  delaysTimer(name: string, dueMs: number): boolean {
+    const mailbox = this.#mailboxes.get(name);
+    if (mailbox === undefined || !hasUndelivered(mailbox)) return false;
+    mailbox.timerDueMs = dueMs;
+    this.#joinFlow(mailbox, flowOf(name, 'timer/'));
+    this.#fill();
+    return true;
+  }
+
+  hasWaiting(name: string): boolean {
+    return (this.#mailboxes.get(name)?.waiting ?? 0) > 0;
+  }
+
+  isBlocked(name: string): boolean {
+    return this.#mailboxes.get(name)?.isBlocked === true;
   }
 
   hasDeadLetters(name: string): boolean {
@@ -236,37 +267,44 @@ export class Outbox {
     return waiting >= FULL.messages || characters >= FULL.characters;
   }
 
+  #joinFlow(mailbox: Mailbox, flow: Flow): void {
+    mailbox.flow = flow;
+    if (mailbox.window !== null) this.#host.setMessageFlow(mailbox.to, flow);
+    this.#schedule(mailbox);
+  }
+
   /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
   #schedule(mailbox: Mailbox): void {
     const isBusy = mailbox.window !== null || mailbox.discards > 0;
-    if (!isBusy && !mailbox.isBlocked && (mailbox.waiting > 0 || mailbox.hasUntried || mailbox.isRetryDue)) {
-      this.#ready.add(mailbox);
-      return;
-    }
+    if (!isBusy && !mailbox.isBlocked && hasUndelivered(mailbox))
+      return this.#ready.add(mailbox, mailbox.flow);
     this.#ready.delete(mailbox);
     if (!isBusy && mailbox.waiting + mailbox.deadLetters === 0) this.#mailboxes.delete(mailbox.to);
+    if (mailbox.timerDueMs === null || (this.#mailboxes.has(mailbox.to) && hasUndelivered(mailbox))) return;
+    this.#host.releaseTimer(mailbox.to, mailbox.timerDueMs);
+    mailbox.timerDueMs = null;
   }
 
   /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store answers synchronously. */
   #fill(): void {
     if (this.#isFilling) return;
     this.#isFilling = true;
-    for (const mailbox of this.#ready) {
-      if (this.#free.messages <= 0 || this.#free.characters <= 0) break;
-      this.#ready.delete(mailbox);
-      if (mailbox.discards === 0) this.#open(mailbox);
+    while (this.#free.characters > 0) {
+      const next = this.#ready.take();
+      if (next === undefined) break;
+      if (next[0].discards === 0) this.#open(...next);
     }
     this.#isFilling = false;
   }
 
-  #open(mailbox: Mailbox): void {
+  #open(mailbox: Mailbox, flow: Flow): void {
     if (mailbox.isRetryDue)
       Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
     const { to, hasUntried: isDeadLetter, tried } = mailbox;
     const count = isDeadLetter ? mailbox.deadLetters : mailbox.waiting;
     const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
     const characters = Math.ceil(this.#free.characters * WINDOW_SHARE);
-    const window: Window = { open: 0, messages: 0, characters: 0, isHolding: false };
+    const window: Window = { flow, open: 0, messages: 0, characters: 0, isHolding: false };
     mailbox.window = window;
     this.#resize(window, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
     const after = isDeadLetter ? tried : null;
@@ -276,6 +314,7 @@ export class Outbox {
       const size = messages.reduce((sum, { event }) => sum + event.length, 0);
       this.#resize(window, messages.length, size);
       const last = messages.findIndex((message) => !this.#host.deliver(message));
+      this.#host.setMessageFlow(to, mailbox.flow);
       if (last !== -1) window.open = last + 1;
       if (messages.length === 0) {
         Object.assign(
@@ -295,6 +334,7 @@ export class Outbox {
   }
 
   #resize(window: Window, messages: number, characters: number): void {
+    this.#ready.charge(window.flow, messages - window.messages);
     this.#free.messages -= messages - window.messages;
     this.#free.characters -= characters - window.characters;
     window.messages = messages;
@@ -302,9 +342,19 @@ export class Outbox {
   }
 }
 
+function flowOf(to: string, sender = '/'): Flow {
+  return ['message', `${splitName(sender)[0]} ${splitName(to)[0]}`, sender];
+}
+
+function hasUndelivered({ waiting, hasUntried, isRetryDue }: Mailbox): boolean {
+  return waiting > 0 || hasUntried || isRetryDue;
+}
+
 function createMailbox(to: string): Mailbox {
   return {
     to,
+    flow: flowOf(to),
+    timerDueMs: null,
     waiting: 0,
     characters: 0,
     deadLetters: 0,

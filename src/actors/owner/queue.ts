@@ -1,8 +1,9 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
-import { parseDetails } from '../model/record.ts';
+import { splitName } from '../model/record.ts';
 import type { Edit, Fault } from '../step/step.ts';
+import { FairQueue, type Flow } from './fair-queue.ts';
 import type { Request } from './idempotency.ts';
 import type { OwnerHost } from './ports.ts';
 import type { ActorStore } from './store.ts';
@@ -14,6 +15,10 @@ export type Job = {
   readonly cause: JobCause | Edit;
   /** The client request that is waiting for this job's result, if any. */
   readonly request: Request | undefined;
+  /** The wall-clock time of its cause. The job follows the timers that were due before that, and precedes the others. */
+  readonly timeMs: number;
+  /** The key of the latest timer that was put ahead of this job. If that timer cannot fire, the job runs without it. */
+  timerAhead: string | null;
   /** If set, the job's step fails with this fault, and runs no user code. */
   fault: Fault | null;
   /** Set if a previous owner may have crashed during this step, so that the attempt must be recorded first. */
@@ -47,22 +52,25 @@ export type LoadedActor = {
   jobs: number;
   /** The number of this actor's jobs that are loading. */
   loads: number;
-  /** The number of queued jobs that will fire one of this actor's timers. */
-  dueJobs: number;
+  /** The flow in which its messages wait for the executor. The outbox sets it. */
+  messageFlow: Flow;
+  /** The outbox knows the actor's next message, if that was stored by this wall-clock time. */
+  scannedMs: number;
   /** The number of uncommitted writes to this actor's row. */
   writes: number;
 };
 
-/** The owner stops fetching due timers while this many actors are waiting to run. */
-export const MAX_BATCH = 1000;
 /** An actor counts as slow if its steps in one batch take at least this long. */
 const SLOW_MS = 50;
 const SLOW_TIMER = 'slow actors';
+/** An actor waits in the flows of its first jobs, so that a request need not wait with it in a broadcast. */
+const LOOKAHEAD_JOBS = 512;
+const NO_SENDER: Flow = ['message', ''];
 
 /**
- * Keeps a job queue per actor, and schedules the actors round-robin, so a flood of events delays only its receiver. A
- * turn is one actor's consecutive steps in a batch. Slow actors get at most half of the executor's time while other
- * actors have work.
+ * Keeps a job queue per actor, and shares the executor's time among the flows of work. A batch serves them in order
+ * until its time is up, and the next batch begins with those that were left out. A turn is one actor's consecutive steps
+ * in a batch. Slow actors get at most half of the executor's time while other actors have work.
  */
 export class JobQueue {
   readonly #store: ActorStore;
@@ -70,9 +78,9 @@ export class JobQueue {
   readonly #actors = new TransientMap<string, LoadedActor>();
   /** The scheduled actors whose next job has not been examined yet. Some jobs finish without the executor. */
   #arrived: LoadedActor[] = [];
-  /** The actors that are waiting for the executor. Slow actors wait separately, in `#slow`. */
-  readonly #ready: LoadedActor[] = [];
-  readonly #slow: LoadedActor[] = [];
+  /** The actors that wait for the executor or are in its batch. Slow actors wait separately, in `#slow`. */
+  readonly #ready = new FairQueue<LoadedActor>();
+  readonly #slow = new FairQueue<LoadedActor>();
   /** Set while slow actors must wait. After a slow actor's turn, the other actors get the executor for equally long. */
   #isSlowWaiting = false;
   /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
@@ -85,7 +93,7 @@ export class JobQueue {
 
   /** The number of actors that are waiting to run. */
   get length(): number {
-    return this.#arrived.length + this.#ready.length + this.#slow.length;
+    return this.#arrived.length + this.#ready.size + this.#slow.size;
   }
 
   get hasArrivals(): boolean {
@@ -94,7 +102,7 @@ export class JobQueue {
 
   /** Whether any actor is ready to be sent to the executor. */
   get hasTurns(): boolean {
-    return this.#ready.length > 0 || (this.#slow.length > 0 && !this.#isSlowWaiting);
+    return this.#ready.size > 0 || (this.#slow.size > 0 && !this.#isSlowWaiting);
   }
 
   /** Whether all jobs have finished, including their commits. */
@@ -156,17 +164,40 @@ export class JobQueue {
 
   #enqueue(job: Job): void {
     const { actor, cause } = job;
-    if (actor.row?.dueMs != null)
-      this.#queueDueTimers(actor, cause.type === 'due' ? cause.untilMs : this.#host.wallMs());
-    if (cause.type === 'due') actor.dueJobs += 1;
+    // More messages may be stored behind this one.
+    if (cause.type === 'message') actor.scannedMs = Number.NEGATIVE_INFINITY;
+    else if (this.#queueOf(actor).has(actor)) this.#queueOf(actor).add(actor, flowOf(job));
     actor.queue.push(job);
     if (!actor.isScheduled) this.schedule(actor);
+  }
+
+  /** Moves the messages of a loaded actor to a flow. The actor also keeps the places in which it waits already. */
+  setMessageFlow(name: string, flow: Flow): void {
+    const actor = this.#actors.get(name);
+    if (actor === undefined) return;
+    actor.messageFlow = flow;
+    if (this.#queueOf(actor).has(actor)) this.#queueOf(actor).add(actor, flow);
+  }
+
+  /** Has the store report the actor's next message, and schedules the actor after that. False if that is not needed. */
+  scanMailbox(actor: LoadedActor, untilMs: number): boolean {
+    const { share } = this.#store;
+    if (share === undefined || actor.scannedMs >= untilMs) return false;
+    const beganMs = Math.max(untilMs, this.#host.wallMs());
+    share.scanMailbox(actor.name, () => {
+      actor.scannedMs = beganMs;
+      this.schedule(actor);
+    });
+    return true;
   }
 
   /** Creates a job without queuing it. The actor stays in memory until the job is passed to `finish`. */
   createJob(actor: LoadedActor, cause: JobCause | Edit, request?: Request): Job {
     actor.jobs += 1;
-    return { id: this.#host.executor.createId(), actor, cause, request, fault: null, isRepeat: false };
+    const id = this.#host.executor.createId();
+    const nowMs = this.#host.wallMs();
+    const timeMs = cause.type === 'message' ? Math.min(nowMs, cause.message.sentMs) : nowMs;
+    return { id, actor, cause, request, timeMs, timerAhead: null, fault: null, isRepeat: false };
   }
 
   /** Schedules the actor if it has queued jobs, and wakes the owner. */
@@ -186,20 +217,22 @@ export class JobQueue {
 
   /** Adds an actor to the queue for the executor. */
   lineUp(actor: LoadedActor): void {
-    (actor.isSlow ? this.#slow : this.#ready).push(actor);
+    for (const [position, job] of actor.queue.slice(0, LOOKAHEAD_JOBS).entries()) {
+      if (position === 0 || job.cause.type !== actor.queue[position - 1]?.cause.type)
+        this.#queueOf(actor).add(actor, flowOf(job));
+    }
   }
 
-  /** Removes and returns the actors that run next: either one slow actor, or up to `limit` fast actors. */
-  takeTurns(limit: number): readonly LoadedActor[] {
-    if (this.#slow.length > 0 && !this.#isSlowWaiting) return this.#slow.splice(0, 1);
-    this.#hasCompany ||= this.#ready.length > 0;
-    return this.#ready.splice(0, limit);
+  /** Returns the actors that run next: one slow actor, or up to `limit` fast ones. Each stays queued until `endTurn`. */
+  nextTurns(limit: number): ReadonlyMap<LoadedActor, Flow> {
+    if (this.#slow.size > 0 && !this.#isSlowWaiting) return this.#slow.peek(1);
+    this.#hasCompany ||= this.#ready.size > 0;
+    return this.#ready.peek(limit);
   }
 
-  /** Puts actors back at the front of the queue for the executor, because the batch ended before they ran. */
-  returnTurns(actors: readonly LoadedActor[]): void {
-    this.#ready.unshift(...actors.filter(({ isSlow }) => !isSlow));
-    this.#slow.unshift(...actors.filter(({ isSlow }) => isSlow));
+  /** Removes an actor from the queue for the executor, and lets the other flows go first. */
+  endTurn(actor: LoadedActor, flow: Flow): void {
+    this.#queueOf(actor).serve(actor, flow);
   }
 
   /** Records how long an actor's steps took. If they were slow and other actors have work, all slow actors pause. */
@@ -211,7 +244,7 @@ export class JobQueue {
     actor.latestStepMs = ms / jobs;
     actor.isSlow = ms >= SLOW_MS;
     if (!actor.isSlow) return;
-    this.#isSlowWaiting = this.#hasCompany || this.#ready.length > 0;
+    this.#isSlowWaiting = this.#hasCompany || this.#ready.size > 0;
     this.#hasCompany = false;
     if (!this.#isSlowWaiting) return;
     timers.set(SLOW_TIMER, ms, () => {
@@ -232,16 +265,14 @@ export class JobQueue {
     this.#host.timers.clear(SLOW_TIMER);
   }
 
-  /** Queues a job for each of the actor's overdue timers, so that after an outage they fire before any newer event. */
-  #queueDueTimers(actor: LoadedActor, untilMs: number): void {
-    const { row } = actor;
-    if (actor.dueJobs > 0 || row == null || row.dueMs === null || row.dueMs > untilMs) return;
-    for (const { dueMs } of parseDetails(row, actor.name).timers ?? []) {
-      if (dueMs > untilMs) break;
-      actor.dueJobs += 1;
-      actor.queue.push(this.createJob(actor, { type: 'due', untilMs }));
-    }
+  #queueOf({ isSlow }: LoadedActor): FairQueue<LoadedActor> {
+    return isSlow ? this.#slow : this.#ready;
   }
+}
+
+function flowOf({ actor, cause: { type } }: Job): Flow {
+  if (type === 'message') return actor.messageFlow;
+  return [type === 'due' ? 'timer' : type, splitName(actor.name)[0]];
 }
 
 function createLoadedActor(name: string): LoadedActor {
@@ -258,7 +289,8 @@ function createLoadedActor(name: string): LoadedActor {
     stepMs: 0,
     jobs: 0,
     loads: 0,
-    dueJobs: 0,
+    messageFlow: NO_SENDER,
+    scannedMs: Number.NEGATIVE_INFINITY,
     writes: 0,
   };
 }

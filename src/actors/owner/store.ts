@@ -29,6 +29,8 @@ export type ActorStore = {
     forget(name: string): void;
     /** Reports whether the mailbox of an actor that belongs to another process is full. */
     isFull(name: string): boolean;
+    /** Calls `done` once `scan` has counted the actor's oldest message, which another process may have stored. */
+    scanMailbox(name: string, done: () => void): void;
     /** Returns the number of times that this process has taken over more partitions in this epoch. */
     adoptions(): number;
   };

@@ -1,10 +1,14 @@
+import { splitName } from '../model/record.ts';
+import { FairQueue, type Flow } from './fair-queue.ts';
 import type { OwnerHost } from './ports.ts';
-import { type JobQueue, MAX_BATCH } from './queue.ts';
+import type { Job, JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
 const TIMER = 'actor timers';
 /** The maximum interval between polls while a timer is pending. It limits the delay if the wall clock jumps. */
 const MAX_WAIT_MS = 500;
+/** After an outage, a million timers may be due at once. These limits count their actors. */
+const LIMIT = { perPoll: 1000, waiting: 100_000, loadedPerType: 1000 } as const;
 
 /** Polls the store for actors with due timers, and queues a job for each. A single process timer serves all actors. */
 export class TimerPoller {
@@ -15,6 +19,11 @@ export class TimerPoller {
   #plannedMs = Number.POSITIVE_INFINITY;
   /** Only one poll runs at a time. Each answer plans another poll, so overlapping ones would pile up in a slow store. */
   #isPolling = false;
+  /** The reported actors that have no job for that report yet, each with the time of its poll. */
+  readonly #due = new Map<string, number>();
+  readonly #waiting = new FairQueue<string>([LIMIT.loadedPerType]);
+  /** The actors with an unfinished job. A busy actor is reported after each step, and must not use up the quota. */
+  readonly #loaded = new Set<string>();
 
   constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
     this.#store = store;
@@ -31,23 +40,51 @@ export class TimerPoller {
     timers.set(TIMER, Math.max(1, Math.min(MAX_WAIT_MS, dueMs - wallMs())), () => this.#poll());
   }
 
+  /** Queues a job that fires the actor's timers up to `untilMs`, once its type is below its quota. */
+  add(name: string, untilMs: number): void {
+    this.#due.set(name, Math.max(untilMs, this.#due.get(name) ?? untilMs));
+    if (!this.#loaded.has(name)) this.#waiting.add(name, flowOf(name));
+    this.#submit();
+  }
+
+  finish({ actor: { name }, cause }: Job): void {
+    if (cause.type !== 'due') return;
+    this.#loaded.delete(name);
+    this.#waiting.charge(flowOf(name), -1);
+    if (this.#due.has(name)) this.#waiting.add(name, flowOf(name));
+    this.#submit();
+  }
+
   stop(): void {
     this.#host.timers.clear(TIMER);
   }
 
+  #submit(): void {
+    for (let next = this.#waiting.take(); next !== undefined; next = this.#waiting.take()) {
+      const [name, flow] = next;
+      const untilMs = this.#due.get(name) as number;
+      this.#due.delete(name);
+      if (!this.#queue.submit(name, { type: 'due', untilMs })) continue;
+      this.#loaded.add(name);
+      this.#waiting.charge(flow, 1);
+    }
+  }
+
   #poll(): void {
     const nowMs = this.#host.wallMs();
-    // After a long outage, a million timers may be due at once. Fetch only enough to fill one batch.
-    const limit = Math.max(0, MAX_BATCH - this.#queue.length);
     this.#plannedMs = Number.POSITIVE_INFINITY;
-    if (this.#host.lacksSpace?.()) return this.pollAt(nowMs + MAX_WAIT_MS);
+    if (this.#host.lacksSpace?.() || this.#due.size >= LIMIT.waiting) return this.pollAt(nowMs + MAX_WAIT_MS);
     this.#isPolling = true;
-    this.#store.dueTimers(nowMs, limit, (names, nextMs) => {
-      for (const name of names) this.#queue.submit(name, { type: 'due', untilMs: nowMs });
+    this.#store.dueTimers(nowMs, LIMIT.perPoll, (names, nextMs) => {
+      for (const name of names) this.add(name, nowMs);
       const dueMs = Math.min(this.#plannedMs, nextMs ?? Number.POSITIVE_INFINITY);
       this.#isPolling = false;
       this.#plannedMs = Number.POSITIVE_INFINITY;
       this.pollAt(dueMs);
     });
   }
+}
+
+function flowOf(name: string): Flow {
+  return [splitName(name)[0]];
 }

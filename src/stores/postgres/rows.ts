@@ -368,6 +368,6 @@ export class Writes {
     const { id, to, event } = message;
     this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
     this.#sent.push(event.length, isDeadLetter === true, JSON.stringify(message));
-    this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''));
+    this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''), toText(message.from));
   }
 }

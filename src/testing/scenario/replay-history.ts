@@ -156,7 +156,7 @@ function causesOf(
     case 'send':
       return [send];
     case 'message':
-      return [{ type: 'message', message: { id: '', from: '', to: name, event: send.event } }];
+      return [{ type: 'message', message: { id: '', from: '', to: name, sentMs: 0, event: send.event } }];
     // A pause, a suspension and their ends change neither the state value nor the context.
     default:
       return [];

@@ -45,6 +45,8 @@ export class Finding extends Error {
 /** A committed write. `change.cause` is the JSON of a `RecordedCause`. */
 export type StepLogEntry = {
   readonly index: number;
+  /** The wall-clock time at which the first node has applied it. Left out while the nodes' clocks differ. */
+  readonly storedMs?: number;
   readonly change: ActorChange & { readonly cause: string };
 };
 
@@ -82,8 +84,7 @@ export class Replay {
   failure: string | null = null;
   readonly #scenario: Scenario;
   readonly #actors: { [name: string]: Observed } = {};
-  /** With the time at which each was sent. */
-  readonly #outbox = new Map<string, OutboxMessage & { readonly sentMs: number }>();
+  readonly #outbox = new Map<string, OutboxMessage & { readonly storedMs: number | undefined }>();
   readonly #versions = new Map<string, Version[]>();
   readonly #copies = new Map<number | null, Played>();
   /** When an attempt of an invocation was last started or failed: in each actor, and in any. */
@@ -132,7 +133,7 @@ export class Replay {
   }
 
   /** @throws Finding */
-  apply({ index, change }: StepLogEntry): void {
+  apply({ index, storedMs, change }: StepLogEntry): void {
     const { name: actor, row, emitted, sent = [], taken = [], kept = [], timeMs } = change;
     const cause = JSON.parse(change.cause) as RecordedCause;
     const known = this.#actors[actor];
@@ -144,6 +145,8 @@ export class Replay {
     this.#checkCause(actor, index, cause, before);
     if (cause.type === 'timer' && emitted !== undefined && timeMs < (before?.dueMs ?? 0))
       throw new Finding('early-timer', actor, `a timer of ${actor} fired before its time, at index ${index}`);
+    if (storedMs !== undefined && emitted !== undefined && before?.dueMs != null)
+      this.#checkTimerOrder(actor, index, cause, before.dueMs);
     if (before !== null && row != null) checkMeaning(actor, index, cause, before, row);
     if (cause.type === 'attempt') {
       this.#attemptMs.set(actor, timeMs);
@@ -158,7 +161,7 @@ export class Replay {
       const message = this.#outbox.get(id);
       if (message !== undefined) this.#outbox.set(id, { ...message, isDeadLetter: true });
     }
-    for (const message of sent) this.#outbox.set(message.id, { ...message, sentMs: timeMs });
+    for (const message of sent) this.#outbox.set(message.id, { ...message, storedMs });
     if (row != null) this.#actors[actor] = observe(this.#scenario, actor, known, row, emitted ?? '[]');
     if (row != null && emitted !== undefined) {
       if (known === undefined) this.#versions.set(actor, []);
@@ -315,6 +318,26 @@ export class Replay {
       }
       this.counts.messages += 1;
     }
+  }
+
+  /** A timer follows the messages that were stored before it was due, and precedes those that were sent later. */
+  #checkTimerOrder(actor: string, index: number, { type, key }: RecordedCause, dueMs: number): void {
+    if (type !== 'timer' && type !== 'message') return;
+    const oldest = [...this.#outbox.values()].find(({ to, isDeadLetter }) => to === actor && !isDeadLetter);
+    if (oldest?.storedMs === undefined) return;
+    const { id, from, sentMs, storedMs } = oldest;
+    if (type === 'timer' && Math.max(sentMs, storedMs) < dueMs)
+      throw new Finding(
+        'reordered',
+        actor,
+        `a timer of ${actor} overtook an event of ${from} at index ${index}`,
+      );
+    if (key === id && Math.min(sentMs, storedMs) > dueMs)
+      throw new Finding(
+        'reordered',
+        actor,
+        `an event of ${from} overtook a timer of ${actor} at index ${index}`,
+      );
   }
 
   /** The number of the copy that an actor belongs to. */

@@ -154,7 +154,14 @@ it.each([
     },
   };
   const owner: MemoryOwner = new MemoryOwner([machine], { sandbox });
-  owner.outbox.set('m', { id: 'm', from: 'sql/shop', to: 't/a', event: '{"type":"NOTE"}', isExternal: true });
+  owner.outbox.set('m', {
+    id: 'm',
+    from: 'sql/shop',
+    to: 't/a',
+    sentMs: 0,
+    event: '{"type":"NOTE"}',
+    isExternal: true,
+  });
   owner.crash();
   await owner.run(5000);
   const kept = [...owner.outbox.values()].map(({ isDeadLetter }) => isDeadLetter);

@@ -243,7 +243,8 @@ it('the senders of a full mailbox wait, and lose nothing', async () => {
   await owner.ask('inbox/a', { type: 'pause' });
   // A gigabyte waits, and takes no memory because all messages share one text.
   const event = JSON.stringify({ type: 'TOLD', n: 'x'.repeat(1_000_000) });
-  for (const id of range(1000)) owner.outbox.set(`${id}`, { id: `${id}`, from: 'a/a', to: 'inbox/a', event });
+  for (const id of range(1000))
+    owner.outbox.set(`${id}`, { id: `${id}`, from: 'a/a', to: 'inbox/a', sentMs: 0, event });
   await owner.failover();
   await owner.send('teller/a', { type: 'TELL', to: 'relay/a', events: [{ type: 'PASS' }, { type: 'PASS' }] });
   for (const name of ['clock/a', 'clock/b']) await owner.create(name);
@@ -272,12 +273,16 @@ describe('the outbox', () => {
           id: `${id}`,
           from: 'a/a',
           to,
+          sentMs: 0,
           event,
         })),
       );
-    const outbox = new Outbox({ readMessages }, { deliver: (one) => delivered.push(one) > 0, notify() {} });
+    const outbox = new Outbox(
+      { readMessages },
+      { deliver: (one) => delivered.push(one) > 0, notify() {}, setMessageFlow() {}, releaseTimer() {} },
+    );
     const add = (to: string, waiting: number) =>
-      outbox.add([{ to, waiting, characters: waiting * size, deadLetters: 0 }]);
+      outbox.add([{ to, sender: `${to.slice(2)}/a`, waiting, characters: waiting * size, deadLetters: 0 }]);
     for (const id of range(receivers)) add(`b/${id}`, count);
     return { outbox, delivered, add };
   }

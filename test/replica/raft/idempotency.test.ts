@@ -58,7 +58,14 @@ it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
     const [records, tables] = [new IdempotencyRecords(items), new ActorTables(items)];
     const keys = ['bill/b\npaid', 'bill/b\npai'].map(once);
     for (const key of keys) records.record(key, { index: 1, outcome: { type: 'write_ok' }, hash: 0 });
-    const message = { id: 'm', from: 'sql/shop', to: 'bill/b', event: '{}', idempotencyKey: 'paid' };
+    const message = {
+      id: 'm',
+      from: 'sql/shop',
+      to: 'bill/b',
+      sentMs: 0,
+      event: '{}',
+      idempotencyKey: 'paid',
+    };
     tables.load({ message, index: 0, place: 0 });
     runToEnd(records.forget(100, 2));
     expect(keys.filter((key) => records.find(key) !== null)).toEqual([keys[0]]);

@@ -11,8 +11,8 @@ const CALLS = [
   "load_actors('{5,6}')",
   "load_requests('{5,6}', '{1,1}')",
   "highest_numbers('{5}')",
-  "find_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', 5)",
-  "find_messages('{1}', '{2}', '{}', '{}', 5)",
+  "find_messages('{2,3}', '{1,1}', '{2,3}', '{1,1}', '{}', 5)",
+  "find_messages('{1}', '{2}', '{}', '{}', '{1}', 8)",
   "read_messages('{}', '{}', '{1,2}', '{false,false}', '{null,6}', '{1,1}', '{5,5}', '{9,9}')",
   "due_timers('{1,2}', 2000, '', 1e9, 2)",
   "sweep('{7}', '{null}', '{2}', 9000000000000, 3)",
@@ -30,7 +30,7 @@ const fill = (first: number, last: number) =>
     "steps select i, 0, 0, name, '', '', ''",
     'index_entries select name',
     "requests select 1, 1, 1, now() - interval '1 s', name, null, '', name",
-    "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400), -i",
+    "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400), -i, ''",
   ]
     .map(
       (rows) =>

@@ -26,6 +26,7 @@ const validate = async ({ n }: { n: unknown }) =>
 const schemas = { events: { NOTE: { '~standard': { version: 1, vendor: 'test', validate } } } };
 const ACTORS = {
   'a/b': createMachine(config as never),
+  explicit: createMachine({ ...config, meta: { creation: 'explicit' } } as never),
   wizard: createMachine({ initial: 'first', states: { first: {}, last: { id: 'last', route: {} } } }),
   strict: setup({ schemas } as never).createMachine(config as never) as unknown as AnyStateMachine,
 };
@@ -57,6 +58,26 @@ async function start(count: number) {
 }
 
 describe.skipIf(!hasPostgres)('send', () => {
+  it('delivers an event before a later timer, although no worker has seen the event yet', async () => {
+    const { send, query, client, expectSeen } = await start(1);
+    await client.actor('a/b', 'model').create();
+    const { snapshot = {} } = (await client.actor('a/b', 'model').export()) ?? {};
+    // One fetch counts only 1,000 messages, and the event lies between two floods for its partition.
+    const neighbor = range(9999).find((id) => partitionOf(`explicit/${id}`) === partitionOf('explicit/x'));
+    const flood = (count: number) =>
+      query(
+        `select $schema.send('explicit', '${neighbor}', '{"type": "NOTE"}') from generate_series(1, ${count})`,
+      );
+    await query('begin');
+    await flood(3000);
+    await send('explicit', 'x', { type: 'NOTE', n: 'early' });
+    await flood(200);
+    await query('commit');
+    const timers = [{ event: { type: 'NOTE', n: 'timer' }, due: Date.now() }];
+    await client.actor('explicit', 'x').create({ snapshot, timers });
+    await expectSeen('x', ['early', 'timer'], 'explicit');
+  });
+
   it('delivers the events of committed transactions, once and in order', async () => {
     const { query, send, connect, expectSeen, client, sql, restart } = await start(2);
     const late = await connect();

@@ -165,6 +165,7 @@ create index on requests (actor, index) where actor is not null;
 
 -- Pending messages between actors. epoch is that of the last owner that has counted the message, characters is the
 -- length of the event, and is_dead_letter marks a dead letter. client_id names the idempotency record of its key.
+-- sender names the actor or the transaction whose messages share the executor with those of other senders.
 create sequence outbox_position;
 create table outbox (
   position bigint not null,
@@ -177,7 +178,8 @@ create table outbox (
   id text collate "C" primary key,
   receiver text collate "C" not null,
   message text not null,
-  client_id text collate "C"
+  client_id text collate "C",
+  sender text collate "C" not null
 );
 -- These indexes are partial, so that the planner cannot pick one of them for a lookup by id and scan it whole.
 create index on outbox (partition, epoch desc, position, index, place) where partition is not null;
@@ -433,10 +435,11 @@ begin
   end if;
   if sent is not null then
     fields := string_to_array(sent, E'\x01,');
-    insert into outbox (position, id, receiver, partition, index, place, characters, is_dead_letter, message, client_id)
+    insert into outbox (position, id, receiver, partition, index, place, characters, is_dead_letter, message, client_id, sender)
     select batch_position, fields[at + 0], fields[at + 1], fields[at + 2]::smallint, fields[at + 3]::bigint,
-      fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean, fields[at + 7], nullif(fields[at + 8], '')
-    from generate_series(1, cardinality(fields), 9) at;
+      fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean, fields[at + 7], nullif(fields[at + 8], ''),
+      fields[at + 9]
+    from generate_series(1, cardinality(fields), 10) at;
   end if;
   if taken is not null then
     fields := string_to_array(taken, E'\x01,');
@@ -541,15 +544,32 @@ end $$;
 -- Returns the outbox messages that the current owner has not counted yet, without their events. Owners mark messages
 -- oldest first, so a higher epoch means an older message. Partitions are read in random order, so that none starves.
 -- Marks are used because a cursor could skip a transaction that commits late.
-create function find_messages(held smallint[], epochs bigint[], known text[], known_epochs bigint[], most int)
-returns table (id text, receiver text, characters int, is_dead_letter boolean) language plpgsql $settings as $$ begin
+-- If there are more than most, it adds the oldest messages of the urgent receivers and of the latest ones, so that
+-- neither a timer nor another sender waits until a broadcast has been counted.
+create function find_messages(
+  held smallint[], epochs bigint[], known text[], known_epochs bigint[], urgent text[], most int
+) returns table (id text, receiver text, sender text, characters int, is_dead_letter boolean) language plpgsql $settings as $$ begin
   perform mark_messages(known, known_epochs);
   return query
-    select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
-      select o.id, o.receiver, o.characters, o.is_dead_letter from outbox o
-      where o.partition = h.partition and o.epoch < h.epoch
-      order by o.epoch desc, o.position, o.index, o.place limit most) o
-    limit most;
+    with oldest as (
+      select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
+        select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter from outbox o
+        where o.partition = h.partition and o.epoch < h.epoch
+        order by o.epoch desc, o.position, o.index, o.place limit most) o
+      limit most),
+    receivers (name) as (
+      select unnest(urgent) collate "C"
+      union (select o.receiver from outbox o where o.position > 0 order by o.position desc limit most / 8))
+    select * from oldest
+    union all
+    select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter from receivers r, lateral (
+      select * from (
+        select * from outbox o where o.receiver = r.name and o.is_dead_letter
+        union all (
+          select * from outbox o where o.receiver = r.name and not o.is_dead_letter
+          order by o.position, o.index, o.place limit 8)) o
+      where o.epoch < epochs[array_position(held, o.partition)] order by o.position, o.index, o.place limit 8) o
+    where (select count(*) from oldest) = most and o.id not in (select f.id from oldest f);
 end $$;
 
 -- Returns a receiver's oldest messages after after_id, limited by count (most) and by total size (most_characters). If
@@ -898,11 +918,12 @@ begin
       using errcode = 'invalid_parameter_value';
   end if;
   -- Read the outbox only until a worker has joined this server. The read makes serializable callers conflict.
-  insert into outbox (position, index, place, id, receiver, partition, characters, client_id, message) values (
+  insert into outbox (position, index, place, id, receiver, partition, characters, client_id, sender, message) values (
     case when (select server from store) = present_server() then nextval('outbox_position') else realign_position() end,
     0, 0, message_id, receiver, partition_of(name), length(body), receiver || E'\n' || escape_key(idempotency_key),
+    'sql/' || txid_current(),
     json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body,
-      'isExternal', true, 'idempotencyKey', idempotency_key)));
+      'sentMs', floor(extract(epoch from clock_timestamp()) * 1000)::bigint, 'isExternal', true, 'idempotencyKey', idempotency_key)));
   return message_id;
 end $$;
 revoke execute on function send from public;
