@@ -459,27 +459,31 @@ export function isLongerThan(root: unknown, limit: number): boolean {
   for (const object of objects) {
     for (const [name, part] of listJsonParts(object)) {
       if (part === undefined || typeof part === 'function') continue;
-      length += 2 + (typeof name === 'string' ? name.length + 3 : 0);
-      if (typeof part === 'string') length += part.length;
+      length += 1 + (typeof name === 'string' ? name.length + 3 : 0);
+      if (!isObject(part)) length += String(part).length;
       else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) length += 2 * part.byteLength;
-      else if (isObject(part)) objects.add(part);
+      else objects.add(part);
       if (length > limit) return true;
     }
   }
   return false;
 }
 
-function listJsonParts(object: object): Iterable<readonly [name: unknown, part: unknown]> {
-  if (Array.isArray(object) || object instanceof Map) return object.entries();
-  if (object instanceof Set) return [...object].entries();
-  if (isError(object) || isRejection(object) || isExchange(object)) return [];
+function* listJsonParts(object: object): Iterable<readonly [name: unknown, part: unknown]> {
+  if (isError(object) || isRejection(object) || isExchange(object)) return;
+  if (Array.isArray(object)) return yield* object.entries();
+  if (object instanceof Map || object instanceof Set) {
+    for (const key of object.keys()) yield [0, key];
+    if (object instanceof Map) for (const value of object.values()) yield [0, value];
+    return;
+  }
   try {
     const { toJSON } = object as Fields;
     const json: unknown = typeof toJSON === 'function' ? toJSON.call(object, '') : object;
-    return json === object ? Object.entries(object) : [[0, json]];
+    if (json !== object) yield [0, json];
+    else for (const name of Object.keys(object)) yield [name, (object as Fields)[name]];
   } catch {
     // The caller meets the same error if it serializes this object.
-    return [];
   }
 }
 

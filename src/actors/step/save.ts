@@ -252,7 +252,7 @@ class Saver {
     // So if one cannot be stored, drop it instead of failing the step. Reading a dropped field throws an error.
     const results = [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])];
     // Bytes are stored more compactly than JSON shows them.
-    const huge = results.filter((name) => isLongerThan(data[name], 2 * MAX_ROW_LENGTH));
+    const huge = results.filter((name) => isLongerThan(data[name], 1.5 * MAX_ROW_LENGTH));
     try {
       const text = huge.length === 0 ? encode() : null;
       if (text !== null && text.length <= MAX_ROW_LENGTH) return text;
