@@ -42,13 +42,14 @@ export class FairQueue<T> {
     const places = this.#places.get(item) ?? [];
     let branch = this.#root;
     for (const key of flow) {
-      if (places.filter(({ parent }) => parent === branch).length === MAX_SIBLINGS) return;
+      if (places.length >= MAX_SIBLINGS && countBelow(branch, places) === MAX_SIBLINGS) return;
       if (!branch.children.has(key)) branch.children.set(key, createBranch([...branch.flow, key], branch));
       branch = branch.children.get(key) as Branch<T>;
     }
     if (branch.items.has(item)) return;
     branch.items.add(item);
-    this.#places.set(item, [...places, branch]);
+    places.push(branch);
+    this.#places.set(item, places);
   }
 
   delete(item: T): void {
@@ -107,6 +108,10 @@ export class FairQueue<T> {
       else this.#inFlight.set(key, total);
     }
   }
+}
+
+function countBelow<T>(branch: Branch<T>, places: readonly Branch<T>[]): number {
+  return places.filter(({ parent }) => parent === branch).length;
 }
 
 function createBranch<T>(flow: Flow, parent: Branch<T> | null): Branch<T> {

@@ -217,9 +217,10 @@ export class JobQueue {
 
   /** Adds an actor to the queue for the executor. */
   lineUp(actor: LoadedActor): void {
-    for (const [position, job] of actor.queue.slice(0, LOOKAHEAD_JOBS).entries()) {
-      if (position === 0 || job.cause.type !== actor.queue[position - 1]?.cause.type)
-        this.#queueOf(actor).add(actor, flowOf(job));
+    let previousType = '';
+    for (const job of actor.queue.slice(0, LOOKAHEAD_JOBS)) {
+      if (job.cause.type !== previousType) this.#queueOf(actor).add(actor, flowOf(job));
+      previousType = job.cause.type;
     }
   }
 

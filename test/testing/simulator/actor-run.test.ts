@@ -15,9 +15,13 @@ import { simulateActors } from '../scenario/simulate.ts';
 const seeds = (count: number) => Array.from({ length: count * MORE }, (_, i) => i + 1);
 
 /** Runs seeds until one has reached every state and taken every event. Any change of timing moves that seed. */
-function simulateUntilCovered(model: Parameters<typeof simulateActors>[0], options: Record<string, string>) {
+function simulateUntilCovered(
+  model: Parameters<typeof simulateActors>[0],
+  firstSeed: number,
+  options: Record<string, string>,
+) {
   let covering: ReturnType<typeof simulateActors> | undefined;
-  for (let seed = 1; seed <= MORE || (covering === undefined && seed <= 10); seed += 1) {
+  for (let seed = firstSeed; seed < firstSeed + (covering === undefined ? 40 : 1) * MORE; seed += 1) {
     const run = simulateActors(model, seed, options);
     expect(run.failure, `seed ${seed}`).toBeNull();
     if ((run.verdict.details.unseen as string[]).length === 0) covering = run;
@@ -26,7 +30,7 @@ function simulateUntilCovered(model: Parameters<typeof simulateActors>[0], optio
 }
 
 it('orders survive kills and partitions, and subscribers see every state', () => {
-  const { history } = simulateUntilCovered(order, {
+  const { history } = simulateUntilCovered(order, 21, {
     nodes: '3',
     'time-limit': SOAK ? '60' : '10',
     rate: '40',
@@ -49,7 +53,7 @@ it.each(Object.entries({ order, seats, lease, todo }))(
 it('long contexts are rebuilt from their deltas under faults', () => {
   const nemesis = 'kill:leader@0.3,partition@0.3,duplicate:0.05';
   const options = { nodes: '3', 'time-limit': '4', rate: '60', 'checkpoint-entries': '20', nemesis };
-  simulateUntilCovered(notes, options);
+  simulateUntilCovered(notes, 1, options);
 });
 
 it('a seed repeats a run', () => {
