@@ -8,8 +8,8 @@ import { gzipSync } from 'node:zlib';
 import { Command } from 'commander';
 import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import { packageVersion } from '../src/host/package.ts';
-import { FORMAT } from '../src/protocol/format.ts';
 import type { NodeOptions } from '../src/server/index.ts';
+import { FORMAT } from '../src/wire/format.ts';
 import { listComputedValues } from '../test/formats/computed-values.ts';
 import { listDeclaredFields } from '../test/formats/declared-types.ts';
 import {
@@ -38,7 +38,7 @@ const isReleased =
   release !== null && !readFileSync('CHANGELOG.md', 'utf8').includes(`## ${release} - unreleased`);
 if (isReleased && !command.opts().overwriteReleased)
   command.error(
-    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/protocol/format.ts; ` +
+    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/wire/format.ts; ` +
       'or, if that release reads everything that this code writes, add --overwrite-released',
   );
 if (!hasPostgres) command.error('PostgreSQL is not installed, and one of the fixtures is a dump; install it');

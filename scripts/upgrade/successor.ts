@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { FORMAT } from '../../src/protocol/format.ts';
+import { FORMAT } from '../../src/wire/format.ts';
 
 /**
  * A throwaway next release: this source tree with a format that the present code cannot read. It keeps the cluster
@@ -19,7 +19,7 @@ export function listEdits(isNext: string): readonly Edit[] {
   const mark = (text: string) => `(${isNext} ? 'next:' : '') + ${text}`;
   const unmark = ".replace(/^next:/, '')";
   return [
-    ['src/protocol/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
+    ['src/wire/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
     ['src/replica/open-disk.ts', 'new ClusterFormat(found', 'globalThis.format = $&'],
     ['src/stores/postgres/database.ts', 'new ClusterFormat(', 'globalThis.format = $&'],
     // Messages between nodes.
@@ -31,7 +31,7 @@ export function listEdits(isNext: string): readonly Edit[] {
     ['src/transport/connection.ts', 'if (line.packed !== undefined ||', `line.text = line.text${unmark}; $&`],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const most = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
-    ['src/protocol/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
+    ['src/wire/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
     // The log entries of actors.
     [
       'machines/durable/encoding.ts',

@@ -3,9 +3,9 @@ import type { ActorCount, ListedActor } from '../client/actor-list.ts';
 import { RequestFailed } from '../client/request-failed.ts';
 import type { ActorSnapshot, ExplainedSnapshot, HistoryStep, OpenInvocation } from '../client/snapshots.ts';
 import { utcText, wallMs } from '../host/clock.ts';
-import type { BulkResult } from '../protocol/actor-lists.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { counted, formatNumber, innerFrames, shortened } from '../util/format.ts';
+import type { BulkResult } from '../wire/actor-lists.ts';
 
 /** What `actorum actors` prints for people. */
 

@@ -8,19 +8,13 @@ import { settingsOf } from '../client/options.ts';
 import { RequestFailed } from '../client/request-failed.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { fetchTrusting, requestJson } from '../host/request-json.ts';
-import {
-  type BulkResult,
-  FILTER_NAMES,
-  FILTERS,
-  type FilterName,
-  pickFilters,
-} from '../protocol/actor-lists.ts';
-import { isFields } from '../protocol/values.ts';
 import { stateText } from '../runtime/plain-data.ts';
 import { DEFAULTS } from '../server/options.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { formatNumber, shortened } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
+import { type BulkResult, FILTER_NAMES, FILTERS, type FilterName, pickFilters } from '../wire/actor-lists.ts';
+import { isFields } from '../wire/values.ts';
 import * as texts from './actor-texts.ts';
 import {
   actionOf,

@@ -1,6 +1,5 @@
 import { readHttpAddress } from '../host/http-address.ts';
 import { requestJson } from '../host/request-json.ts';
-import { isFields } from '../protocol/values.ts';
 import {
   AdminError,
   type Change,
@@ -15,6 +14,7 @@ import {
 import { httpTransport, identifyStore } from '../stores/raft/admin/http-transport.ts';
 import { formatBytes } from '../util/format.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
+import { isFields } from '../wire/values.ts';
 import {
   actionOf,
   command,

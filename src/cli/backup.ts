@@ -7,11 +7,11 @@ import { monotonicMs, sleep } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../host/http-address.ts';
 import { openRequest, requestJson } from '../host/request-json.ts';
-import { isFields } from '../protocol/values.ts';
 import { type BackupContent, BackupReader } from '../server/routes/backup-file.ts';
 import { syncDirectory } from '../storage/files/journal-file.ts';
 import { counted } from '../util/format.ts';
 import { UsageError, unwritable } from '../util/usage.ts';
+import { isFields } from '../wire/values.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from './command.ts';
 import { Progress } from './terminal.ts';
 

@@ -6,9 +6,9 @@ import {
   FILTER_NAMES,
   type Fields,
   type ListItem,
-} from '../protocol/actor-lists.ts';
-import type { StatePath } from '../protocol/machine-types.ts';
-import { bodyOf } from '../protocol/rich-json.ts';
+} from '../wire/actor-lists.ts';
+import type { StatePath } from '../wire/machine-types.ts';
+import { bodyOf } from '../wire/rich-json.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';

@@ -1,7 +1,7 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { RICH_JSON, revive } from '../protocol/rich-json.ts';
-import { DELTA_JSON, type DeltaBase, expandSnapshot } from '../protocol/snapshot-deltas.ts';
+import { RICH_JSON, revive } from '../wire/rich-json.ts';
+import { DELTA_JSON, type DeltaBase, expandSnapshot } from '../wire/snapshot-deltas.ts';
 import { refusal } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';

@@ -7,9 +7,9 @@ import {
   type CreateArguments,
   type CreateFields,
   type ExportedActor,
-} from '../protocol/machine-types.ts';
-import { bodyOf, revive } from '../protocol/rich-json.ts';
-import { deriveBase, expandSnapshot } from '../protocol/snapshot-deltas.ts';
+} from '../wire/machine-types.ts';
+import { bodyOf, revive } from '../wire/rich-json.ts';
+import { deriveBase, expandSnapshot } from '../wire/snapshot-deltas.ts';
 import { abortable, aborts } from './abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';

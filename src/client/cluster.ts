@@ -1,6 +1,6 @@
 import { defer, filter, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
-import type { IdOf, MachineOf, Machines } from '../protocol/machine-types.ts';
+import type { IdOf, MachineOf, Machines } from '../wire/machine-types.ts';
 import { aborts } from './abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';

@@ -1,4 +1,4 @@
-import type { Machines } from '../protocol/machine-types.ts';
+import type { Machines } from '../wire/machine-types.ts';
 import { Cluster } from './cluster.ts';
 import { Connection } from './connection.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';

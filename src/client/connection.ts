@@ -1,7 +1,7 @@
 import { Subject } from 'rxjs';
 import { createActor } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
-import { RICH_JSON } from '../protocol/rich-json.ts';
+import { RICH_JSON } from '../wire/rich-json.ts';
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { Settings } from './options.ts';

@@ -14,7 +14,7 @@ export type {
   Fields,
   ListItem,
   Summary as ActorSummary,
-} from '../protocol/actor-lists.ts';
+} from '../wire/actor-lists.ts';
 export type {
   AcceptsDefaultInput,
   CreateArguments,
@@ -26,7 +26,7 @@ export type {
   PersistedTimer,
   SchemaPaths,
   StatePath,
-} from '../protocol/machine-types.ts';
+} from '../wire/machine-types.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,

@@ -2,9 +2,9 @@ import * as v from 'valibot';
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
 import { ERROR } from '../../machines/operations.ts';
-import { read } from '../protocol/messages.ts';
-import { type Fields, isCount, isFields } from '../protocol/values.ts';
 import type { Disk } from '../runtime/ports.ts';
+import { read } from '../wire/messages.ts';
+import { type Fields, isCount, isFields } from '../wire/values.ts';
 
 /** A hundred years in either direction. */
 const MAX_OFFSET_MS = 100 * 365 * 24 * 60 * 60 * 1000;

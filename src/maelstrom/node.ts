@@ -2,7 +2,6 @@ import type { Observable } from 'rxjs';
 import { invariant } from '../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
-import type { Notice } from '../protocol/notice.ts';
 import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import {
@@ -17,6 +16,7 @@ import {
 import { type ActorStep, ChartActor, emit, listen } from '../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../runtime/ports.ts';
 import { createStepper } from '../runtime/step.ts';
+import type { Notice } from '../wire/notice.ts';
 
 const ioStepper = createStepper(maelstromIoMachine);
 

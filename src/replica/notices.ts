@@ -3,7 +3,7 @@ import type { RaftMessage } from '../../machines/raft/events.ts';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
-import type { Notice } from '../protocol/notice.ts';
+import type { Notice } from '../wire/notice.ts';
 
 /** Builds the notice that `node` has lost acknowledged log entries or, if `isOver` is true, has recovered them. */
 export function recoveryNotice(node: string, isOver: boolean): Notice {

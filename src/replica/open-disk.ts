@@ -2,7 +2,6 @@ import { isKeyValue, type Workload } from '../../machines/workloads.ts';
 import { monotonicMs, NamedTimers, pause, wallMs } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import { partOfPackage } from '../host/package.ts';
-import { ClusterFormat } from '../protocol/format.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
@@ -12,6 +11,7 @@ import { diverged, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
+import { ClusterFormat } from '../wire/format.ts';
 import type { NodeOptions } from './replica.ts';
 
 /** What writes to a directory: one of our workloads, or a user's protocol with its name. */

@@ -9,9 +9,9 @@ import type {
 import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
-import type { Notice } from '../protocol/notice.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
+import type { Notice } from '../wire/notice.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 

@@ -12,10 +12,10 @@ import { ERROR } from '../../machines/operations.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { NamedTimers, pollUntil } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
-import { HttpError, malformed, unavailable } from '../protocol/http-error.ts';
-import { RICH_JSON } from '../protocol/rich-json.ts';
 import type { Timers } from '../runtime/ports.ts';
 import { constant, type Live } from '../util/live.ts';
+import { HttpError, malformed, unavailable } from '../wire/http-error.ts';
+import { RICH_JSON } from '../wire/rich-json.ts';
 import {
   type AccessOptions,
   checkOwnCertificate,

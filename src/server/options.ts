@@ -10,11 +10,11 @@ import { randomId } from '../host/entropy.ts';
 import { HEAP_BYTES } from '../host/heap.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
-import type { Machines } from '../protocol/machine-types.ts';
 import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
 import type { PostgresPool } from '../stores/postgres/pool.ts';
 import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
+import type { Machines } from '../wire/machine-types.ts';
 import type { Authorize } from './http/authorization.ts';
 import { CredentialFiles } from './http/credential-files.ts';
 

@@ -6,8 +6,6 @@ import type { Measurement } from '../actors/step/actor-monitor.ts';
 import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';
-import { HttpError, unavailable } from '../protocol/http-error.ts';
-import type { Notice } from '../protocol/notice.ts';
 import { backupStore } from '../stores/postgres/backup.ts';
 import { Database, DatabaseAway } from '../stores/postgres/database.ts';
 import { describeHealth } from '../stores/postgres/health.ts';
@@ -21,6 +19,8 @@ import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transpo
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
+import { HttpError, unavailable } from '../wire/http-error.ts';
+import type { Notice } from '../wire/notice.ts';
 import { listAdminTokens } from './http/credential-files.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';

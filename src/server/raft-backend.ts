@@ -1,10 +1,10 @@
 import { type ActorService, takePage } from '../actors/actor-service.ts';
 import type { BackupStore } from '../actors/backup-store.ts';
 import { nameOf } from '../actors/model/record.ts';
-import { ClusterFormat } from '../protocol/format.ts';
-import { changesGone, unavailable } from '../protocol/http-error.ts';
 import { backupPages } from '../replica/raft/backup.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
+import { ClusterFormat } from '../wire/format.ts';
+import { changesGone, unavailable } from '../wire/http-error.ts';
 import { ChangeStreams } from './http/change-streams.ts';
 import { isDeletion } from './http/disclosure.ts';
 import { KeyStreams } from './http/key-streams.ts';

@@ -3,7 +3,7 @@ import { interval } from 'rxjs';
 import type { ActorService } from '../actors/actor-service.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { fingerprintToken, includesRights, type Rights } from '../host/token.ts';
-import { HttpError } from '../protocol/http-error.ts';
+import { HttpError } from '../wire/http-error.ts';
 import { type AccessOptions, checkToken, findToken } from './http/access.ts';
 import type { AuditCaller, AuditLog } from './http/audit-log.ts';
 import { bindHook, type Hook } from './http/authorization.ts';

@@ -1,5 +1,5 @@
-import { decodeBytes } from '../protocol/packing.ts';
 import { crc32 } from '../util/hash.ts';
+import { decodeBytes } from '../wire/packing.ts';
 import type { Put } from './engine.ts';
 import { RESTORE, StorageError } from './storage-error.ts';
 

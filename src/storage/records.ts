@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
-import { pack, unpack } from '../protocol/packing.ts';
 import { crc32 } from '../util/hash.ts';
+import { pack, unpack } from '../wire/packing.ts';
 import type { Key } from './engine.ts';
 
 /** Converts the content of records to the values of an engine, and detects damage. */

@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import { describeWriter, isSupported, OLDEST_FORMAT } from '../protocol/format.ts';
+import { describeWriter, isSupported, OLDEST_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Slot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';

@@ -1,14 +1,14 @@
 import type { Json } from '../../machines/json.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { Line } from '../host/lines.ts';
-import { decode, decodeMessage } from '../protocol/codec.ts';
-import { FORMAT } from '../protocol/format.ts';
-import type { Protocol } from '../protocol/messages.ts';
-import { pack, unpack } from '../protocol/packing.ts';
 import type { Streams } from '../replica/replica.ts';
 import { emit } from '../runtime/chart-actor.ts';
 import type { Tracer } from '../trace/tracer.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
+import { decode, decodeMessage } from '../wire/codec.ts';
+import { FORMAT } from '../wire/format.ts';
+import type { Protocol } from '../wire/messages.ts';
+import { pack, unpack } from '../wire/packing.ts';
 
 /**
  * Encodes and decodes the messages that a node of `actorum serve` exchanges with its peers. It also validates incoming

@@ -1,5 +1,5 @@
 import { parseJson } from '../../machines/json.ts';
-import { isFields } from '../protocol/values.ts';
+import { isFields } from '../wire/values.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from './format.ts';
 
 /** An error in a line, as one sentence without its subject. */

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { parseJson } from '../../machines/json.ts';
 import { createLineWriter, type LineWriter } from '../host/line-writer.ts';
 import { createLineSplitter, type Line, type LineSplitter } from '../host/lines.ts';
-import { LINE_LIMIT_BYTES } from '../protocol/receiver.ts';
+import { LINE_LIMIT_BYTES } from '../wire/receiver.ts';
 import { FrameSplitter, toFrame } from './frames.ts';
 import type { Message } from './peer-transport.ts';
 

@@ -1,7 +1,7 @@
 import type { NamedTimers } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
-import type { ClusterFormat } from '../protocol/format.ts';
 import type { Live } from '../util/live.ts';
+import type { ClusterFormat } from '../wire/format.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import type { Lane } from './handshake.ts';
 import { type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';

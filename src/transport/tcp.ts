@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { monotonicMs, NamedTimers, wallMs } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
-import { ClusterFormat } from '../protocol/format.ts';
-import { isCount } from '../protocol/values.ts';
 import type { Live } from '../util/live.ts';
+import { ClusterFormat } from '../wire/format.ts';
+import { isCount } from '../wire/values.ts';
 import { AddressBook } from './address-book.ts';
 import { AddressExchange, type ExchangeOptions } from './address-exchange.ts';
 import { Connection, TICK_MS } from './connection.ts';

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { decode } from '../../src/protocol/codec.ts';
-import { FORMAT, OLDEST_FORMAT } from '../../src/protocol/format.ts';
-import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { decode } from '../../src/wire/codec.ts';
+import { FORMAT, OLDEST_FORMAT } from '../../src/wire/format.ts';
+import { keyValueProtocol } from '../../src/wire/messages.ts';
 import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
 import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';

@@ -6,7 +6,7 @@ const ROOTS: { readonly [files: string]: RegExp } = {
   'src/actors/model/details.ts': /^EncodedChild$/,
   'src/actors/model/record-types.ts': /^Details$/,
   'src/actors/owner/ports.ts': /^ProgressEvent$/,
-  'src/protocol/backup.ts': /^BackupRecord$/,
+  'src/wire/backup.ts': /^BackupRecord$/,
   'src/replica/gossip/item-journal.ts': /^StoreCounters$/,
   'src/replica/raft/**/*.ts': /Item$/,
   'src/storage/superblock.ts': /^Superblock$/,

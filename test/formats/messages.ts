@@ -1,6 +1,6 @@
 import { parseJson } from '../../machines/json.ts';
 import type { ClientOperation } from '../../machines/operations.ts';
-import { isFields } from '../../src/protocol/values.ts';
+import { isFields } from '../../src/wire/values.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 import { ReplicaCluster } from '../support/replica-cluster.ts';
 import { createJob } from './machines.ts';

@@ -3,7 +3,6 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import type { Workload } from '../../machines/operations.ts';
 import { Node } from '../../src/maelstrom/node.ts';
-import { createReceiver } from '../../src/protocol/receiver.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { NodeOptions } from '../../src/replica/replica.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
@@ -13,6 +12,7 @@ import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
 import { recover } from '../../src/storage/recovery.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
+import { createReceiver } from '../../src/wire/receiver.ts';
 
 type Body = { readonly [name: string]: Json };
 

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import { Node } from '../../src/maelstrom/node.ts';
-import { createReceiver } from '../../src/protocol/receiver.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { damaged } from '../../src/storage/storage-error.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
+import { createReceiver } from '../../src/wire/receiver.ts';
 
 /**
  * Found by the simulator (seed 6, checkpoints after 5 entries, flipped bits). A node whose checkpoint is

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { impossibility } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
-import { createReceiver } from '../../src/protocol/receiver.ts';
 import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
 import { createMember } from '../../src/replica/member.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
+import { createReceiver } from '../../src/wire/receiver.ts';
 import { accepted } from '../support/messages.ts';
 import { servingLeader } from '../support/raft-chart.ts';
 

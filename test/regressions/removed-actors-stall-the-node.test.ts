@@ -3,11 +3,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { Outbox } from '../../src/actors/owner/outbox.ts';
-import { timeField } from '../../src/protocol/stored-actors.ts';
 import { applyRestore } from '../../src/replica/raft/backup.ts';
 import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
 import { DueTimers } from '../../src/stores/due-timers.ts';
 import { advance, runToEnd, SLICE_COST } from '../../src/util/sliced.ts';
+import { timeField } from '../../src/wire/stored-actors.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 const MANY = SLICE_COST + 100;

@@ -15,8 +15,8 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate';
-import { RICH_JSON } from '../../src/protocol/rich-json.ts';
 import type { Authorize, NodeOptions } from '../../src/server/index.ts';
+import { RICH_JSON } from '../../src/wire/rich-json.ts';
 import { Point } from '../actors/random-system.ts';
 import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';

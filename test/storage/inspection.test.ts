@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { FORMAT } from '../../src/protocol/format.ts';
 import { inspect } from '../../src/storage/inspection.ts';
 import { CheckedRecords } from '../../src/storage/records.ts';
+import { FORMAT } from '../../src/wire/format.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start, toChanges } from '../support/disk-model.ts';
 

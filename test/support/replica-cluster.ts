@@ -2,8 +2,6 @@ import type { Item } from '../../machines/conflict-store/items.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
-import { keyValueProtocol } from '../../src/protocol/messages.ts';
-import { peerMessage } from '../../src/protocol/peer-messages.ts';
 import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
 import { Streams } from '../../src/replica/replica.ts';
@@ -12,6 +10,8 @@ import type { Timers } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
 import { Prng } from '../../src/util/prng.ts';
+import { keyValueProtocol } from '../../src/wire/messages.ts';
+import { peerMessage } from '../../src/wire/peer-messages.ts';
 import { StoreDisk } from './store-disk.ts';
 
 /** The faults of the network between nodes. */

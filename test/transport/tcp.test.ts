@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { FORMAT } from '../../src/protocol/format.ts';
 import { QUEUE_LIMIT_BYTES } from '../../src/transport/peer-transport.ts';
+import { FORMAT } from '../../src/wire/format.ts';
 import { type Authority, createAuthority } from '../support/certificates.ts';
 import { isInstalled } from '../support/programs.ts';
 import { delivers, eventually, type TestNode, tcpNode } from './nodes.ts';

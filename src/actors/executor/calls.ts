@@ -1,5 +1,5 @@
-import { isFields } from '../../protocol/values.ts';
 import { hash } from '../../util/hash.ts';
+import { isFields } from '../../wire/values.ts';
 import type { ActorType, ActorTypes } from '../model/actor-types.ts';
 import { parseBody, reviveBody } from '../model/bodies.ts';
 import { splitName } from '../model/record.ts';

@@ -6,12 +6,12 @@ import {
   executorMachine,
   TICK_MS,
 } from '../../../machines/durable/executor.machine.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import { ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { innerFrames } from '../../util/format.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import type { Notice } from '../../wire/notice.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
 import type { ActorReport, Command, Report, Returned } from './protocol.ts';

@@ -1,7 +1,7 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { plainText } from '../../protocol/rich-json.ts';
-import { isFields } from '../../protocol/values.ts';
 import { definitionOf } from '../../runtime/introspection/model.ts';
+import { plainText } from '../../wire/rich-json.ts';
+import { isFields } from '../../wire/values.ts';
 import { type ActorType, ActorTypes, CLUSTER_META, listMachines, listStates } from '../model/actor-types.ts';
 import { REAL_ENVIRONMENT } from '../model/environment.ts';
 

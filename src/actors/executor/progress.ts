@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonText } from '../../../machines/json.ts';
-import { richText } from '../../protocol/rich-json.ts';
+import { richText } from '../../wire/rich-json.ts';
 import { type Codec, describeError, isLongerThan } from '../model/values.ts';
 
 /** What the invocations of one actor may emit. Each event is sent to every node, so a loop must not flood them. */

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { isFields } from '../../protocol/values.ts';
+import { isFields } from '../../wire/values.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { type Issue, validate, validateEvent } from '../model/schemas.ts';
 import { Unstorable } from '../model/values.ts';

@@ -1,10 +1,10 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
-import { RETENTION_MS } from '../../protocol/idempotency.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
+import { RETENTION_MS } from '../../wire/idempotency.ts';
 import { describeSpawns, describeState } from './declarations.ts';
 import type { ChildIndex } from './details.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';

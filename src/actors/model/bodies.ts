@@ -1,7 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
-import { malformed } from '../../protocol/http-error.ts';
-import { revive } from '../../protocol/rich-json.ts';
-import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
+import { malformed } from '../../wire/http-error.ts';
+import { revive } from '../../wire/rich-json.ts';
+import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
 
 /** Parsers for the body of a request, which throw `HttpError` 400. The executor runs them for a large import. */
 

@@ -1,10 +1,10 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
 import type { ActorSummary, FieldValue, IndexedFields, Listing } from '../../../machines/durable/changes.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { HttpError } from '../../protocol/http-error.ts';
-import { isFields } from '../../protocol/values.ts';
 import { hash } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
+import { HttpError } from '../../wire/http-error.ts';
+import { isFields } from '../../wire/values.ts';
 import { listTerms } from './function-source.ts';
 import { describeError, Unstorable } from './values.ts';
 

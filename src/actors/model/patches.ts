@@ -1,5 +1,5 @@
-import type { Types } from '../../protocol/rich-json.ts';
 import { define } from '../../util/containers.ts';
+import type { Types } from '../../wire/rich-json.ts';
 import { isRejection } from './error-fields.ts';
 
 /**

@@ -2,8 +2,8 @@ import type { ActorRow, ActorSummary } from '../../../machines/durable/changes.t
 import type { Resting } from '../../../machines/durable/durable-actor.machine.ts';
 import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorView } from '../../../machines/operations.ts';
-import { plainText, Repeats, type Types, withTypes } from '../../protocol/rich-json.ts';
-import { storageFault } from '../../protocol/values.ts';
+import { plainText, Repeats, type Types, withTypes } from '../../wire/rich-json.ts';
+import { storageFault } from '../../wire/values.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
 import { type Path, reviveDates, setAt } from './patches.ts';
@@ -19,7 +19,7 @@ import { type Codec, decodePlain, type Refs } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
- * `FORMAT` in `src/protocol/format.ts` (decision 0080).
+ * `FORMAT` in `src/wire/format.ts` (decision 0080).
  */
 
 export type * from './record-types.ts';

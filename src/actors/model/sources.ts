@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import { isFields } from '../../protocol/values.ts';
 import { DueQueue } from '../../util/due-queue.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
+import { isFields } from '../../wire/values.ts';
 import { detectInvocationKind } from './xstate-internals.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { DevalueError, parse, stringify } from 'devalue';
-import { plainText } from '../../protocol/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../util/containers.ts';
 import { UsageError } from '../../util/usage.ts';
+import { plainText } from '../../wire/rich-json.ts';
 import {
   hideCredentials,
   isError,

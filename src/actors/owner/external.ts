@@ -1,5 +1,5 @@
 import type { OutboxMessage } from '../../../machines/durable/changes.ts';
-import { findJsonFault } from '../../protocol/values.ts';
+import { findJsonFault } from '../../wire/values.ts';
 import type { Returned } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
 import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';

@@ -8,10 +8,10 @@ import {
   isPlainKey,
   type Outcome,
 } from '../../../machines/operations.ts';
-import { buildReusedKeyError } from '../../protocol/idempotency.ts';
-import { DELETED_VIEW } from '../../protocol/stored-actors.ts';
 import { hash } from '../../util/hash.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { buildReusedKeyError } from '../../wire/idempotency.ts';
+import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import { nameOf } from '../model/record.ts';
 import type { Loaded } from './store.ts';
 

@@ -1,6 +1,6 @@
 import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../machines/durable/changes.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import { counted } from '../../util/format.ts';
+import type { Notice } from '../../wire/notice.ts';
 import type { JobCause } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
 import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';

@@ -1,7 +1,7 @@
 import type { JsonText } from '../../../machines/json.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
+import type { Notice } from '../../wire/notice.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { Measurement } from '../step/actor-monitor.ts';

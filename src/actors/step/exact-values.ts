@@ -1,9 +1,9 @@
 import * as v from 'valibot';
 import { canonical } from '../../../machines/json.ts';
-import { plainText } from '../../protocol/rich-json.ts';
-import { isFields } from '../../protocol/values.ts';
 import { define } from '../../util/containers.ts';
 import { hash } from '../../util/hash.ts';
+import { plainText } from '../../wire/rich-json.ts';
+import { isFields } from '../../wire/values.ts';
 import type { Path } from '../model/patches.ts';
 import type { Codec, Refs } from '../model/values.ts';
 

@@ -1,6 +1,6 @@
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
-import { richText } from '../../protocol/rich-json.ts';
+import { richText } from '../../wire/rich-json.ts';
 import type { TimerRecord } from '../model/record.ts';
 import type { Refs } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';

@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import type { JsonText } from '../../../machines/json.ts';
-import { richText } from '../../protocol/rich-json.ts';
 import { replaceObjects } from '../../util/containers.ts';
+import { richText } from '../../wire/rich-json.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import type { ChildIndex } from '../model/details.ts';

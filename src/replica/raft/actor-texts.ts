@@ -1,8 +1,8 @@
 import type { ActorChange, ActorRow, TextDelta } from '../../../machines/durable/changes.ts';
 import { type JsonText, OMITTED } from '../../../machines/json.ts';
-import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../protocol/delta.ts';
 import { damaged } from '../../storage/storage-error.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../wire/delta.ts';
 import type { StateItems } from './state-items.ts';
 
 /**

@@ -1,6 +1,9 @@
 import type { Json } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../machines/operations.ts';
-import type { BackupRecord } from '../../protocol/backup.ts';
+import { hash } from '../../util/hash.ts';
+import type { Sliced } from '../../util/sliced.ts';
+import { TransientMap } from '../../util/transient-map.ts';
+import type { BackupRecord } from '../../wire/backup.ts';
 import {
   buildReusedKeyError,
   decodeResult,
@@ -16,10 +19,7 @@ import {
   RETENTION_MS,
   type StoredResult,
   trimOutcome,
-} from '../../protocol/idempotency.ts';
-import { hash } from '../../util/hash.ts';
-import type { Sliced } from '../../util/sliced.ts';
-import { TransientMap } from '../../util/transient-map.ts';
+} from '../../wire/idempotency.ts';
 import { isDeletedSince } from './actor-tables.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
 import { type FrozenItems, hasItem, type StateItems, walk } from './state-items.ts';

@@ -5,10 +5,10 @@ import type {
   OutboxMessage,
 } from '../../../machines/durable/changes.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { BackupRecord } from '../../protocol/backup.ts';
-import { keyOfMessage } from '../../protocol/idempotency.ts';
-import { timeField } from '../../protocol/stored-actors.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import type { BackupRecord } from '../../wire/backup.ts';
+import { keyOfMessage } from '../../wire/idempotency.ts';
+import { timeField } from '../../wire/stored-actors.ts';
 import { sortable } from './keys/key-registers.ts';
 import { hasItem, type ItemReader, type StateItems, takeExisting, walk } from './state-items.ts';
 

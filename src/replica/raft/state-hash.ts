@@ -1,6 +1,6 @@
-import { pack } from '../../protocol/packing.ts';
 import { crc32, fmix32 } from '../../util/hash.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import { pack } from '../../wire/packing.ts';
 import { ACTOR_PREFIXES } from './actor-tables.ts';
 import { CONTENTS, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
 import { LEASE_INDEXES, LEASES } from './keys/leases.ts';

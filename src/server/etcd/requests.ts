@@ -18,7 +18,7 @@ import {
   type KeyRange,
   rangeOfKey,
 } from '../../../machines/keys/values.ts';
-import { findJsonFault, nestsTooDeep } from '../../protocol/values.ts';
+import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import { etcdError, RpcError } from './errors.ts';
 import * as pb from './rpc_pb.ts';

@@ -10,10 +10,10 @@ import type {
 import type { Repair } from '../../../machines/durable/requests.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { type Codec, describeError } from '../../actors/model/values.ts';
-import { HttpError } from '../../protocol/http-error.ts';
-import type { MachineOf, Machines } from '../../protocol/machine-types.ts';
-import { revive, richText } from '../../protocol/rich-json.ts';
-import { isFields } from '../../protocol/values.ts';
+import { HttpError } from '../../wire/http-error.ts';
+import type { MachineOf, Machines } from '../../wire/machine-types.ts';
+import { revive, richText } from '../../wire/rich-json.ts';
+import { isFields } from '../../wire/values.ts';
 
 /**
  * Types and helpers for the application's `authorize` hook, which allows or denies HTTP requests. See docs/access.md.

@@ -4,7 +4,7 @@ import type { ActorService, FoundActor, PreparedStream } from '../../actors/acto
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
-import { HttpError } from '../../protocol/http-error.ts';
+import { HttpError } from '../../wire/http-error.ts';
 import { formatSnapshot, parseHead } from './actor-answers.ts';
 import type { AuditEntry } from './audit-log.ts';
 import { type Ask, type Grant, isDenial, isForbidden, type Limit, UNLIMITED } from './authorization.ts';

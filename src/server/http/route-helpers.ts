@@ -3,7 +3,7 @@ import { Subject } from 'rxjs';
 import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
-import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../protocol/http-error.ts';
+import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../wire/http-error.ts';
 import type { EventSink } from './change-streams.ts';
 import { type Cursor, parseCursor, parseEtags } from './headers.ts';
 import type { RouteContext } from './route-context.ts';

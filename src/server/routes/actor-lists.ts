@@ -1,10 +1,10 @@
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import type { CountGroup } from '../../protocol/actor-lists.ts';
-import { malformed, unavailable } from '../../protocol/http-error.ts';
-import { type FieldCondition, matchesField } from '../../protocol/index-entries.ts';
-import { timeField } from '../../protocol/stored-actors.ts';
+import type { CountGroup } from '../../wire/actor-lists.ts';
+import { malformed, unavailable } from '../../wire/http-error.ts';
+import { type FieldCondition, matchesField } from '../../wire/index-entries.ts';
+import { timeField } from '../../wire/stored-actors.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
 
 /** Lists and counts actors. The store uses one index; this file applies the other filters and the `authorize` hook. */

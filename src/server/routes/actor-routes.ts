@@ -10,11 +10,11 @@ import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
 import { formatHistoryItem } from '../../actors/step/history.ts';
 import { isCurrent } from '../../actors/step/step.ts';
 import { wallMs } from '../../host/clock.ts';
-import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../protocol/actor-lists.ts';
-import { HttpError, malformed } from '../../protocol/http-error.ts';
-import { RICH_JSON } from '../../protocol/rich-json.ts';
-import { isFields } from '../../protocol/values.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
+import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../wire/actor-lists.ts';
+import { HttpError, malformed } from '../../wire/http-error.ts';
+import { RICH_JSON } from '../../wire/rich-json.ts';
+import { isFields } from '../../wire/values.ts';
 import { Cursors } from '../http/cursors.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {

@@ -2,9 +2,9 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import { HttpError, malformed } from '../../protocol/http-error.ts';
-import { RICH_JSON } from '../../protocol/rich-json.ts';
-import { isFields, nestsTooDeep } from '../../protocol/values.ts';
+import { HttpError, malformed } from '../../wire/http-error.ts';
+import { RICH_JSON } from '../../wire/rich-json.ts';
+import { isFields, nestsTooDeep } from '../../wire/values.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
 
 /**

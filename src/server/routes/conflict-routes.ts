@@ -5,16 +5,10 @@ import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
 import { takePage } from '../../actors/actor-service.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
-import {
-  HttpError,
-  malformed,
-  notSupported,
-  operationFailed,
-  unavailable,
-} from '../../protocol/http-error.ts';
 import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
+import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../../wire/http-error.ts';
 import { parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';

@@ -6,8 +6,8 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { consolePageFile } from '../../host/package.ts';
-import { HttpError } from '../../protocol/http-error.ts';
 import { modelOf } from '../../runtime/introspection/model.ts';
+import { HttpError } from '../../wire/http-error.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 
 /** Serves the web console at `/ui/`, and the statecharts that it draws at `/charts`. */

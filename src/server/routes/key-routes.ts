@@ -15,18 +15,18 @@ import {
 } from '../../../machines/operations.ts';
 import { PAGE_CHARACTERS } from '../../actors/actor-service.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
+import { sizeOf } from '../../replica/raft/keys/key-items.ts';
+import type { KeyView } from '../../replica/raft/keys/key-view.ts';
+import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { costOf } from '../../util/sliced.ts';
 import {
   changesGone,
   type HttpError,
   notSupported,
   operationFailed,
   preconditionFailed,
-} from '../../protocol/http-error.ts';
-import { bytesToText, textToBytes } from '../../protocol/key-bytes.ts';
-import { sizeOf } from '../../replica/raft/keys/key-items.ts';
-import type { KeyView } from '../../replica/raft/keys/key-view.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
-import { costOf } from '../../util/sliced.ts';
+} from '../../wire/http-error.ts';
+import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
 import {
   etag,
   parseEtags,

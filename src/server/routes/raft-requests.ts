@@ -3,12 +3,12 @@ import { listSteps, type Transaction } from '../../../machines/keys/transactions
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
-import { unavailable } from '../../protocol/http-error.ts';
-import { scopeToTarget } from '../../protocol/idempotency.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import { unavailable } from '../../wire/http-error.ts';
+import { scopeToTarget } from '../../wire/idempotency.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 

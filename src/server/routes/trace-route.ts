@@ -1,9 +1,9 @@
 import { catalogue } from '../../../machines/index.ts';
 import { monotonicMs, wallMs } from '../../host/clock.ts';
 import { packageVersion } from '../../host/package.ts';
-import { unavailable } from '../../protocol/http-error.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
+import { unavailable } from '../../wire/http-error.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 
 /**

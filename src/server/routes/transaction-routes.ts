@@ -23,13 +23,13 @@ import {
   viewOf,
 } from '../../../machines/keys/values.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
-import { malformed } from '../../protocol/http-error.ts';
-import { bytesToText, isTextOfBytes, textToBytes } from '../../protocol/key-bytes.ts';
-import { isLeaseId } from '../../protocol/key-shapes.ts';
-import { inBrief, isCount } from '../../protocol/values.ts';
 import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
+import { malformed } from '../../wire/http-error.ts';
+import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
+import { isLeaseId } from '../../wire/key-shapes.ts';
+import { inBrief, isCount } from '../../wire/values.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';
 import { KEY_LIMIT_BYTES, parseIndex, parseKeyParameter, parseQuery } from '../http/headers.ts';

@@ -10,8 +10,6 @@ import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../ho
 import { freshSeed, randomId } from '../../host/entropy.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
-import { keyValueProtocol } from '../../protocol/messages.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../replica/gossip/items.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
@@ -24,6 +22,8 @@ import { isForeign, type PeerState, type PeerTransport } from '../../transport/p
 import { formatNumber } from '../../util/format.ts';
 import { sortedMap } from '../../util/sorted-map.ts';
 import { TransientMap } from '../../util/transient-map.ts';
+import { keyValueProtocol } from '../../wire/messages.ts';
+import type { Notice } from '../../wire/notice.ts';
 import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { decodeContext, encodeContext, type Scope } from './contexts.ts';

@@ -1,13 +1,13 @@
 import { join } from '../../../machines/clocks/version-vector.ts';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { monotonicMs, sleep } from '../../host/clock.ts';
-import { keyValueProtocol } from '../../protocol/messages.ts';
 import { listMembers } from '../../replica/gossip/cluster-metadata.ts';
 import type { StoreCounters } from '../../replica/gossip/item-journal.ts';
 import { Streams } from '../../replica/replica.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import type { Superblock } from '../../storage/superblock.ts';
 import { isForeign, type PeerTransport, type TransportOptions } from '../../transport/peer-transport.ts';
+import { keyValueProtocol } from '../../wire/messages.ts';
 import { PeerWire } from '../peer-wire.ts';
 
 /** The options that a served node records in its directory, and must get again at every start. */

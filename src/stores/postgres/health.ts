@@ -1,5 +1,5 @@
-import { HttpError } from '../../protocol/http-error.ts';
 import { counted, formatMs } from '../../util/format.ts';
+import { HttpError } from '../../wire/http-error.ts';
 import { DatabaseFailure } from './database.ts';
 import type { OldTransactions } from './old-transactions.ts';
 import type { Router } from './router.ts';

@@ -11,7 +11,7 @@ import {
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
-import { type FieldCondition, fieldPrefix } from '../../protocol/index-entries.ts';
+import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 
 /** This file finds actors by their indexed fields (`meta.indexes`), using the table `index_entries`. */

@@ -22,8 +22,8 @@ import {
 import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
-import { type HttpError, unavailable } from '../../protocol/http-error.ts';
-import { timeField } from '../../protocol/stored-actors.ts';
+import { type HttpError, unavailable } from '../../wire/http-error.ts';
+import { timeField } from '../../wire/stored-actors.ts';
 import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
 import {
   decodeGroup,

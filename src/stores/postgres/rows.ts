@@ -10,7 +10,8 @@ import {
 import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../../machines/durable/encoding.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { Outcome } from '../../../machines/operations.ts';
-import type { BackupRecord } from '../../protocol/backup.ts';
+import { fmix32, hash } from '../../util/hash.ts';
+import type { BackupRecord } from '../../wire/backup.ts';
 import {
   decodeClientRecord,
   hasActorData,
@@ -18,16 +19,15 @@ import {
   RETENTION_MS,
   type StoredResult,
   trimOutcome,
-} from '../../protocol/idempotency.ts';
-import { diffEntries } from '../../protocol/index-entries.ts';
+} from '../../wire/idempotency.ts';
+import { diffEntries } from '../../wire/index-entries.ts';
 import {
   DELETED_VIEW,
   groupKey,
   isSameSummary,
   type StoredActor,
   timeField,
-} from '../../protocol/stored-actors.ts';
-import { fmix32, hash } from '../../util/hash.ts';
+} from '../../wire/stored-actors.ts';
 import { SEPARATOR } from './schema.ts';
 import { type Base, extendBase, formatDelta } from './step-views.ts';
 

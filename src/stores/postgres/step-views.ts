@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { DeltaPiece, TextDelta } from '../../../machines/durable/changes.ts';
-import { composeDeltas, measureDelta } from '../../protocol/delta.ts';
+import { composeDeltas, measureDelta } from '../../wire/delta.ts';
 
 /**
  * This file delta-encodes the views (client-visible actor states) in the table `steps`. A step stores either its full

@@ -13,10 +13,10 @@ import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '.
 import { randomId } from '../../host/entropy.ts';
 import type { Logger } from '../../host/log.ts';
 import { packageVersion } from '../../host/package.ts';
-import { unavailable } from '../../protocol/http-error.ts';
 import { ChartActor, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { counted } from '../../util/format.ts';
+import { unavailable } from '../../wire/http-error.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';

@@ -1,8 +1,8 @@
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
-import { unavailable } from '../../protocol/http-error.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
+import { unavailable } from '../../wire/http-error.ts';
 import type { HealthMonitor } from './health.ts';
 
 /** How long `init` waits for the initial members to respond, and then again for them to elect a leader. */

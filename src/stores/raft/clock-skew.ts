@@ -1,7 +1,7 @@
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { MAX_SKEW_MS } from '../../actors/owner/ports.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import type { Ports } from '../../runtime/ports.ts';
+import type { Notice } from '../../wire/notice.ts';
 
 type Body = Parameters<Ports['wire']['send']>[2];
 

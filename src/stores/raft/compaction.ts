@@ -1,11 +1,11 @@
 import { ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
-import { operationFailed, unavailable } from '../../protocol/http-error.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
 import { messageOf } from '../../util/format.ts';
+import { operationFailed, unavailable } from '../../wire/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 
 /** The size of a node's files before and after a compaction. */

@@ -1,6 +1,6 @@
 import { type JsonRequest, requestJson } from '../../host/request-json.ts';
-import { isFields } from '../../protocol/values.ts';
 import { UsageError } from '../../util/usage.ts';
+import { isFields } from '../../wire/values.ts';
 import { changeMembers, fetchMembers, listMembers, type Transport } from './admin/changes.ts';
 import type { Invitation } from './served-node.ts';
 

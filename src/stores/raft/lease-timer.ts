@@ -1,10 +1,10 @@
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Answer } from '../../actors/actor-service.ts';
-import type { Notice } from '../../protocol/notice.ts';
 import { MAX_LEAD_MS } from '../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessDamaged } from '../../replica/raft/state-items.ts';
 import type { Ports } from '../../runtime/ports.ts';
+import type { Notice } from '../../wire/notice.ts';
 
 const TICK_MS = 100;
 /** The leader logs the time of the lease clock when no other entry has carried it for so long. */

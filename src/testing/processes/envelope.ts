@@ -1,6 +1,6 @@
 import { parseJson } from '../../../machines/json.ts';
-import { isFields } from '../../protocol/values.ts';
 import { truncated } from '../../util/format.ts';
+import { isFields } from '../../wire/values.ts';
 
 /** A message, as it stands on a line: sender, receiver and body. */
 export type Message = { readonly src: string; readonly dest: string; readonly body: Body };

@@ -1,7 +1,7 @@
 import { excerpt, type Json, sameJson, withoutTypes } from '../../../machines/json.ts';
 import { parseView } from '../../actors/model/record.ts';
-import { MAX_VIEW_LENGTH } from '../../protocol/idempotency.ts';
 import { counted } from '../../util/format.ts';
+import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { type Operation, operations } from '../histories/operations.ts';
 import type { Headline, Verdict } from '../workloads/workload.ts';

@@ -15,8 +15,8 @@ import {
 import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
 import { withVirtualGlobals } from '../../host/virtual-globals.ts';
-import { revive } from '../../protocol/rich-json.ts';
 import { machinesIn } from '../../runtime/introspection/machines.ts';
+import { revive } from '../../wire/rich-json.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
 export type RecordedStep = {

@@ -1,6 +1,5 @@
 import { InvariantViolation } from '../../../machines/assert.ts';
 import { hasLog } from '../../../machines/operations.ts';
-import { isFields } from '../../protocol/values.ts';
 import type { NodeOptions } from '../../replica/replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -8,6 +7,7 @@ import { Tracer } from '../../trace/tracer.ts';
 import { formatSeconds, shortened } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
+import { isFields } from '../../wire/values.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { hasCrashes } from '../faults/grammar.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';

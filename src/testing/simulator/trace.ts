@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
-import { encode } from '../../protocol/codec.ts';
 import { messageOf } from '../../util/format.ts';
+import { encode } from '../../wire/codec.ts';
 import { Digest, type Words } from './digest.ts';
 
 export type Body = { readonly [name: string]: Json };

@@ -1,5 +1,5 @@
 import { parseTime } from '../../host/test-clock.ts';
-import type { Machines } from '../../protocol/machine-types.ts';
+import type { Machines } from '../../wire/machine-types.ts';
 import type { TestNode, TestNodeOptions } from './test-node.ts';
 import { VirtualTime } from './virtual-time.ts';
 

@@ -1,7 +1,6 @@
 import { checkOptionNames } from '../../client/options.ts';
 import { ExplainedSnapshot } from '../../client/snapshots.ts';
 import { createLogger } from '../../host/log.ts';
-import type { MachineOf, Machines } from '../../protocol/machine-types.ts';
 import {
   bindCalls,
   buildActorTypes,
@@ -13,6 +12,7 @@ import type { Authorize } from '../../server/http/authorization.ts';
 import { checkOptions, isModulePath, type NodeOptions } from '../../server/options.ts';
 import { admit, readActor } from '../../server/routes/actor-calls.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
+import type { MachineOf, Machines } from '../../wire/machine-types.ts';
 import { VirtualNode } from './virtual-node.ts';
 import type { VirtualTime } from './virtual-time.ts';
 

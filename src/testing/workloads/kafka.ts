@@ -1,5 +1,5 @@
-import { isFields } from '../../protocol/values.ts';
 import { counted } from '../../util/format.ts';
+import { isFields } from '../../wire/values.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
 import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';

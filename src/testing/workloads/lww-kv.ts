@@ -1,9 +1,9 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { isFields } from '../../protocol/values.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
+import { isFields } from '../../wire/values.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
 import { errorOutcome } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';

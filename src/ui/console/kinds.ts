@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import type { Types } from '../../protocol/rich-json.ts';
+import type { Types } from '../../wire/rich-json.ts';
 
 /**
  * Dates, maps and the like as people read and edit them: `{ "$Date": "2026-…" }`. Unlike a path in `$types`, such a mark

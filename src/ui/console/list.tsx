@@ -1,8 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { BulkResult, ListItem } from '../../protocol/actor-lists.ts';
 import type { StateValue } from '../../trace/format.ts';
 import { durationOf } from '../../util/duration.ts';
 import { counted } from '../../util/format.ts';
+import type { BulkResult, ListItem } from '../../wire/actor-lists.ts';
 import type { Chart, Page } from './answers.ts';
 import { change, useAction, useAnswer } from './api.ts';
 import { ageText, spanText } from './clock.ts';

@@ -1,4 +1,4 @@
-import { FILTERS, type FilterTexts } from '../../protocol/actor-lists.ts';
+import { FILTERS, type FilterTexts } from '../../wire/actor-lists.ts';
 /** The screens of the console, and their addresses after `#`. */
 
 /** As the parameters of a list. */

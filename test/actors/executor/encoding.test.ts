@@ -5,7 +5,7 @@ import { ExecutorCodec, NodeCodec } from '../../../src/actors/executor/encoding.
 import type { AttemptOrder, Command, Report, StepReport } from '../../../src/actors/executor/protocol.ts';
 import { buildRow, viewText } from '../../../src/actors/model/record.ts';
 import { writesOf } from '../../../src/actors/step/result.ts';
-import { diffRows } from '../../../src/protocol/delta.ts';
+import { diffRows } from '../../../src/wire/delta.ts';
 
 const TIMES = { timeMs: 1, durationMs: 0 };
 

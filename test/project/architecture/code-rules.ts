@@ -66,7 +66,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/actors/model/capture.ts': 'it copies dates',
       'src/actors/model/patches.ts': 'it stores dates',
       'src/actors/model/values.ts': 'it stores dates',
-      'src/protocol/rich-json.ts': 'it sends dates',
+      'src/wire/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/ui/console/clock.ts': 'it has the clock of a page',
       'src/testing/processes/': 'it runs real processes in real time',

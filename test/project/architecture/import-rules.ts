@@ -4,7 +4,7 @@ import type { IForbiddenRuleType } from 'dependency-cruiser';
 const LAYERS = [
   'util',
   'runtime',
-  'protocol',
+  'wire',
   'host',
   'client',
   'storage',
@@ -46,7 +46,7 @@ const UI = ['charts', 'inspect', 'console', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/(util|runtime|protocol|client|storage|replica|actors|trace|lab)/',
+  '^src/(util|runtime|wire|client|storage|replica|actors|trace|lab)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
   '^src/ui/(charts|console|play|inspect/page)/',
 ];
@@ -68,7 +68,7 @@ const LOADERS = '^src/cli/main\\.ts$';
 /** The client, and the files that it shares with the nodes. */
 const CLIENT = [
   '^src/client/',
-  '^src/protocol/(actor-lists|machine-types|rich-json|snapshot-deltas)\\.ts$',
+  '^src/wire/(actor-lists|machine-types|rich-json|snapshot-deltas)\\.ts$',
   '^src/util/hash\\.ts$',
 ];
 
@@ -119,7 +119,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'actors-without-client',
-    comment: 'move what durable actors share with the client to src/protocol/',
+    comment: 'move what durable actors share with the client to src/wire/',
     from: { path: '^src/actors/' },
     to: { path: '^src/client/' },
   },
@@ -155,8 +155,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'independent-of-raft',
-    comment:
-      'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/protocol/',
+    comment: 'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/wire/',
     from: { path: '^src/(actors|stores/postgres)/' },
     to: { path: '^src/(replica/|stores/raft/)' },
   },
@@ -194,7 +193,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'runs-no-chart',
     comment: 'this folder may import types and pure functions from machines/, but no chart',
-    from: { path: '^src/(protocol|storage|testing/(workloads|processes))/' },
+    from: { path: '^src/(wire|storage|testing/(workloads|processes))/' },
     to: { path: '^machines/(index|.*\\.machine)\\.ts$', dependencyTypesNot: ['type-only'] },
   },
   ...[

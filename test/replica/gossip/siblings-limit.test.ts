@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { Versions } from '../../../machines/register/versions.ts';
-import { STORE_OPERATION_LIMIT_BYTES } from '../../../src/protocol/receiver.ts';
 import {
   checkContextLimit,
   checkWriteLimits,
@@ -8,6 +7,7 @@ import {
   MAX_SIBLINGS,
   VERSIONS_LIMIT_BYTES,
 } from '../../../src/replica/gossip/siblings-limit.ts';
+import { STORE_OPERATION_LIMIT_BYTES } from '../../../src/wire/receiver.ts';
 
 const MIB = 1024 * 1024;
 const NODES = 3;

@@ -13,7 +13,6 @@ import { Owner } from '../../../src/actors/owner/owner.ts';
 import { buildDeployError } from '../../../src/actors/owner/reads.ts';
 import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
 import { connect } from '../../../src/client/index.ts';
-import { FORMAT } from '../../../src/protocol/format.ts';
 import { backupStore } from '../../../src/stores/postgres/backup.ts';
 import { Database } from '../../../src/stores/postgres/database.ts';
 import { Router } from '../../../src/stores/postgres/router.ts';
@@ -21,6 +20,7 @@ import { fromText, partitionOf, toText } from '../../../src/stores/postgres/rows
 import { SEPARATOR } from '../../../src/stores/postgres/schema.ts';
 import { PostgresStore } from '../../../src/stores/postgres/store.ts';
 import type { WorkerEvent } from '../../../src/stores/postgres/worker.ts';
+import { FORMAT } from '../../../src/wire/format.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
 import { SOAK } from '../../support/more.ts';
 import { hasPgBouncer, hasPostgres, newSchema, startPgBouncer, sweep } from '../../support/postgres.ts';

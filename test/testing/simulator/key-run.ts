@@ -12,7 +12,6 @@ import type { Answer } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { awaitTurn } from '../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
-import { HttpError } from '../../../src/protocol/http-error.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
@@ -29,6 +28,7 @@ import { type Phase, until } from '../../../src/testing/simulator/run.ts';
 import { WORKLOADS } from '../../../src/testing/workloads/index.ts';
 import type { Workload } from '../../../src/testing/workloads/workload.ts';
 import { advance, runToEnd } from '../../../src/util/sliced.ts';
+import { HttpError } from '../../../src/wire/http-error.ts';
 import {
   checkLeases,
   checkListing,

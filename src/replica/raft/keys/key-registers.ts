@@ -4,7 +4,6 @@ import { canonical, type Json } from '../../../../machines/json.ts';
 import { ABSENT } from '../../../../machines/keys/values.ts';
 import type { Operation, Outcome } from '../../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
-import { bytesToText, isTextOfBytes, textToBytes } from '../../../protocol/key-bytes.ts';
 import {
   type ActorStep,
   emit,
@@ -13,6 +12,7 @@ import {
   type VirtualEffect,
 } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
+import { bytesToText, isTextOfBytes, textToBytes } from '../../../wire/key-bytes.ts';
 import type { StateItems } from '../state-items.ts';
 import { encodeKey, type KeyItem, loadValue, OTHER_KEYS, STRING_KEYS } from './key-items.ts';
 

@@ -12,9 +12,9 @@ import type {
   ReadOperation,
   Stamps,
 } from '../../../../machines/operations.ts';
-import { bytesToText } from '../../../protocol/key-bytes.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../util/sliced.ts';
+import { bytesToText } from '../../../wire/key-bytes.ts';
 import type { StateItems } from '../state-items.ts';
 import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';

@@ -26,11 +26,11 @@ import {
   viewOf,
 } from '../../../../machines/keys/values.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
-import { contentToBytes, toPrintable } from '../../../protocol/key-bytes.ts';
 import { isObject } from '../../../util/containers.ts';
 import { counted } from '../../../util/format.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
+import { contentToBytes, toPrintable } from '../../../wire/key-bytes.ts';
 import { estimateSize } from '../state-items.ts';
 import {
   decodeMetadata,

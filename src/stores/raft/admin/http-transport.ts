@@ -1,8 +1,8 @@
 import { monotonicMs, sleep } from '../../../host/clock.ts';
 import type { HttpAddress } from '../../../host/http-address.ts';
 import { requestJson } from '../../../host/request-json.ts';
-import { isFields } from '../../../protocol/values.ts';
 import { UsageError } from '../../../util/usage.ts';
+import { isFields } from '../../../wire/values.ts';
 import type { Transport } from './changes.ts';
 
 const PATHS: { readonly [type: string]: string } = {

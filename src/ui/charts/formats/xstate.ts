@@ -1,6 +1,6 @@
-import { isFields } from '../../../protocol/values.ts';
 import { baseName, guardText } from '../../../runtime/introspection/labels.ts';
 import type { ChartModel } from '../../../runtime/introspection/model.ts';
+import { isFields } from '../../../wire/values.ts';
 import { fileForEach } from './format.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type Decoded, decode } from '../../src/protocol/codec.ts';
-import { keyValueProtocol } from '../../src/protocol/messages.ts';
+import { type Decoded, decode } from '../../src/wire/codec.ts';
+import { keyValueProtocol } from '../../src/wire/messages.ts';
 
 const read = (body: string): Decoded => {
   const text = `{"src":"c1","dest":"n1","body":${body}}`;

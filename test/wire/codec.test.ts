@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
-import { type Decoded, decode, encode, unknownToClients } from '../../src/protocol/codec.ts';
+import { type Decoded, decode, encode, unknownToClients } from '../../src/wire/codec.ts';
 import { codePoint } from '../support/code-point.ts';
 
 const read = (text: string): Decoded => decode(text, Buffer.byteLength(text));

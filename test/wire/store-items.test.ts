@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isItem } from '../../src/protocol/gossip-messages.ts';
+import { isItem } from '../../src/wire/gossip-messages.ts';
 
 const lww = (entry: unknown): unknown => ({ kind: 'lww', name: '"x"', entry });
 const vv = (versions: unknown): unknown => ({ kind: 'vv', name: '"x"', versions });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { inexactField, inexactNumber } from '../../src/protocol/values.ts';
+import { inexactField, inexactNumber } from '../../src/wire/values.ts';
 
 const message = (value: string) =>
   `{"src":"c1","dest":"n1","body":{"type":"write","key":1,"value":${value}}}`;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { TextDelta } from '../../machines/durable/changes.ts';
-import { applyDelta, composeDeltas, diffTexts, isTextDelta, measureDelta } from '../../src/protocol/delta.ts';
+import { applyDelta, composeDeltas, diffTexts, isTextDelta, measureDelta } from '../../src/wire/delta.ts';
 import { MORE } from '../support/more.ts';
 import { editText, textEdit } from '../support/text-edits.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Workload } from '../../machines/operations.ts';
-import { encode } from '../../src/protocol/codec.ts';
-import { createReceiver, LINE_LIMIT_BYTES, OPERATION_LIMIT_BYTES } from '../../src/protocol/receiver.ts';
-import { KEY_LIMIT_BYTES } from '../../src/protocol/values.ts';
+import { encode } from '../../src/wire/codec.ts';
+import { createReceiver, LINE_LIMIT_BYTES, OPERATION_LIMIT_BYTES } from '../../src/wire/receiver.ts';
+import { KEY_LIMIT_BYTES } from '../../src/wire/values.ts';
 
 function start(nodeIds: readonly string[] | null = ['n1', 'n2'], workload: Workload = 'lin-kv') {
   const warnings: string[] = [];
