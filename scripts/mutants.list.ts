@@ -169,13 +169,13 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/storage/crash-points.test.ts',
     title: 'leaves the state before the current batch or after it, and never any other',
   },
-  // Damaged data is never used.
+  // Corrupt data is never used.
   {
     name: 'disk: checksum of a record not compared',
     file: 'src/storage/records.ts',
     search: 'checksumOf(key, value) !== this.fingerprint(value)',
     replace: 'checksumOf(key, value) < 0',
-    test: 'test/storage/damage.test.ts',
+    test: 'test/storage/corruption.test.ts',
     title: 'a flipped bit in any byte of any record',
   },
   // A failed sync acknowledges nothing.

@@ -190,7 +190,7 @@ async function shootConsole(): Promise<void> {
   await node.stop();
 }
 
-/** The page of `actorum play`, while a write is on its way in a damaged cluster. */
+/** The page of `actorum play`, while a write is on its way in a corrupt cluster. */
 async function shootPlay(): Promise<void> {
   const link = 'moves=700:writer:500,1100:kill:n4,1600:cut:n1:n2&t=1746';
   const page = await open(`${pathToFileURL('dist/play/index.html').href}#${link}`, 1360, 1);

@@ -130,7 +130,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   const progress = new Progress();
   let content: BackupContent;
   try {
-    // Reads the whole file first, so that a damaged backup never reaches the cluster.
+    // Reads the whole file first, so that a corrupt backup never reaches the cluster.
     content = await readParts(
       file,
       async () => {},
@@ -215,7 +215,7 @@ async function restoreToEtcd(
 
 /**
  * Reads a backup, and passes its records on in parts. There is at least one part.
- * @throws Error when the backup is damaged or incomplete
+ * @throws Error when the backup is corrupt or incomplete
  */
 async function readParts(
   file: string,

@@ -23,7 +23,7 @@ const INSPECT_DATA = command(
 Example:
   npx actorum inspect-data data/n1
 
-Exit status: 0 no damage, 1 damaged records (each is listed), 2 nothing to inspect.`,
+Exit status: 0 no corruption, 1 corrupt records (each is listed), 2 nothing to inspect.`,
   );
 
 /** Prints what the directory of a node contains. Resolves with the exit code. */
@@ -35,7 +35,7 @@ export async function inspectDataCommand(args: readonly string[]): Promise<numbe
     throw new UsageError('the path of the directory is empty', "pass a node's --data-dir");
   const inspection = await inspectDirectory(directory);
   process.stdout.write(given.json ? `${JSON.stringify(inspection)}\n` : textOf(directory, inspection));
-  return inspection.damage.length === 0 ? 0 : 1;
+  return inspection.corruption.length === 0 ? 0 : 1;
 }
 
 /**
@@ -70,7 +70,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     }
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
-    if (error.kind === 'damaged') return { ...NOTHING, damage: [error.fault] };
+    if (error.kind === 'corrupt') return { ...NOTHING, corruption: [error.fault] };
     throw new UsageError(`${directory}: ${error.fault}`, error.advice);
   }
 }
@@ -85,16 +85,16 @@ const NOTHING: Inspection = {
   records: { items: 0, bytes: 0 },
   torn: 0,
   replaced: 0,
-  damage: [],
+  corruption: [],
   repairable: [],
 };
 
 function textOf(directory: string, inspection: Inspection): string {
-  const { superblock, records, torn, replaced, damage, repairable } = inspection;
+  const { superblock, records, torn, replaced, corruption, repairable } = inspection;
   const lines: string[] = [directory];
   const line = (name: string, text: string) => lines.push(`  ${`${name}:`.padEnd(14)}${text}`);
   if (superblock !== null) describeState(inspection, superblock, line);
-  else if (damage.length === 0) line('node', 'none has used this directory yet');
+  else if (corruption.length === 0) line('node', 'none has used this directory yet');
   line(
     'records',
     `${countOf(records)}${torn > 0 ? `, ${torn} left incomplete by a crash` : ''}${replaced > 0 ? `, ${replaced} obsolete` : ''}`,
@@ -102,14 +102,14 @@ function textOf(directory: string, inspection: Inspection): string {
   for (const one of repairable)
     line(
       'repairable',
-      `${one} is damaged; its other copy is intact, and the node repairs it at its next start`,
+      `${one} is corrupt; its other copy is intact, and the node repairs it at its next start`,
     );
-  for (const one of damage) line('DAMAGE', one);
-  if (damage.length === 0) line('verdict', 'intact: every record passed its checksum');
+  for (const one of corruption) line('CORRUPT', one);
+  if (corruption.length === 0) line('verdict', 'intact: every record passed its checksum');
   else
     line(
       'verdict',
-      `damaged (${damage.length} ${damage.length === 1 ? 'fault' : 'faults'}): a node stops as soon as it reads the damaged data; ${RESTORE}`,
+      `corrupt (${corruption.length} ${corruption.length === 1 ? 'fault' : 'faults'}): a node stops as soon as it reads the corrupt data; ${RESTORE}`,
     );
   return `${lines.join('\n')}\n`;
 }
@@ -150,7 +150,7 @@ function describeState(
 
 function countOf({ items, bytes }: { readonly items: number; readonly bytes: number }, what = ''): string {
   const name = what === '' ? '' : ` ${what}${items === 1 ? '' : 's'}`;
-  // The size of a damaged part is unknown.
+  // The size of a corrupt part is unknown.
   if (items > 0 && bytes === 0) return `${items}${name}`;
   return `${items}${name}, ${bytes} bytes`;
 }

@@ -64,13 +64,13 @@ export async function recoverCluster({ directories, acceptsLoss }: RecoverOption
   return 0;
 }
 
-/** @throws UsageError if the directory has no log, or a damaged one */
+/** @throws UsageError if the directory has no log, or a corrupt one */
 async function survivorIn(directory: string): Promise<Survivor> {
-  const { superblock, terms, members, damage } = await inspectDirectory(directory);
+  const { superblock, terms, members, corruption } = await inspectDirectory(directory);
   const unusable = (fault: string, advice: string) => new UsageError(`${directory}: ${fault}`, advice);
-  if (damage.length > 0 || superblock === null) {
+  if (corruption.length > 0 || superblock === null) {
     throw unusable(
-      damage[0] ?? 'it contains no data',
+      corruption[0] ?? 'it contains no data',
       'leave it out, and use the directories of other nodes',
     );
   }

@@ -59,9 +59,9 @@ export function volatileStorage(): NodeStorage {
 /**
  * Opens a data directory for this process alone.
  *
- * @param warn receives a line for each damaged record that had an intact copy
+ * @param warn receives a line for each corrupt record that had an intact copy
  * @param accept sees the superblock before anything is written, and may throw
- * @throws StorageError if the directory is in use, damaged, or not a node's; the message says what to do
+ * @throws StorageError if the directory is in use, corrupt, or not a node's; the message says what to do
  */
 export async function directoryStorage(
   path: string,
@@ -80,7 +80,7 @@ export async function directoryStorage(
     await close();
     throw error;
   }
-  for (const copy of found.repaired) warn(`${path}: ${copy} was damaged; restored from its other copy`);
+  for (const copy of found.repaired) warn(`${path}: ${copy} was corrupt; restored from its other copy`);
   let disk: DurableDisk<Uint8Array> | null = null;
   const format = new ClusterFormat(found.superblock?.format);
   format.raises.subscribe((raised) => disk?.raiseFormat(raised));
@@ -139,7 +139,7 @@ export async function directoryStorage(
  * @param option what errors call the directory
  * @param refusesAtOnce a directory of another workload gives null, and stays unchanged. Otherwise `open` refuses it
  * @param check with `refusesAtOnce`, a further reason to refuse the directory
- * @returns null if the data is damaged; the log says what to do
+ * @returns null if the data is corrupt; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
 export async function openStorage(

@@ -70,9 +70,9 @@ export type DiskFailure = {
    * - `full`: the device has no space left.
    * - `io`: a write failed.
    * - `sync`: a sync failed. The data may be lost, even if a second sync reports success.
-   * - `damaged`: a record differs from what was written.
+   * - `corrupt`: a record differs from what was written.
    */
-  readonly kind: 'full' | 'io' | 'sync' | 'damaged';
+  readonly kind: 'full' | 'io' | 'sync' | 'corrupt';
   /** What failed, where, and what to do. */
   readonly text: string;
 };
@@ -123,13 +123,13 @@ export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
   /** The number of items. */
   readonly count: number;
-  /** The value of one item; undefined if it does not exist. @throws StorageError when its record is damaged */
+  /** The value of one item; undefined if it does not exist. @throws StorageError when its record is corrupt */
   get(key: string): Json | undefined;
   /**
    * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
    * end the iteration within its turn. A removed item whose record is still there has the value undefined, so that the
    * caller can limit its work.
-   * @throws StorageError when a record is damaged
+   * @throws StorageError when a record is corrupt
    */
   scan(prefix: string, from: string): Iterable<ScannedItem>;
   /**
@@ -137,7 +137,7 @@ export type SnapshotReader = {
    * the same beginning have another order, which is the same on all nodes.
    * @param after the last key of the previous chunk; null for the first chunk
    * @returns `next`: the key at which this chunk ends; null if it is the last one
-   * @throws StorageError when a record is damaged
+   * @throws StorageError when a record is corrupt
    */
   read(
     after: string | null,
@@ -145,7 +145,7 @@ export type SnapshotReader = {
   ): { readonly items: readonly StateItem[]; readonly next: string | null };
   /**
    * Yields all items in small chunks, between which the caller may pause.
-   * @throws StorageError when a record is damaged, or at the end if one is missing
+   * @throws StorageError when a record is corrupt, or at the end if one is missing
    */
   readAll(): Iterable<readonly StateItem[]>;
   close(): void;

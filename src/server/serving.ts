@@ -50,7 +50,7 @@ const LISTENING_MS = 1000;
 /**
  * Starts a node on the store that the options select: Raft, PostgreSQL or the conflict store.
  * @param code the user's machines and their executor. The node closes it when it stops or fails to start
- * @returns null if the data directory is damaged or belongs to another node. The reason is logged
+ * @returns null if the data directory is corrupt or belongs to another node. The reason is logged
  * @throws UsageError if an address or the data directory cannot be used
  */
 export async function serve(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {

@@ -46,8 +46,8 @@ export class Contents<V> {
   readonly #store: Table<V>;
   /** The items of the snapshot that the node is receiving. */
   #incoming: Table<V> | null = null;
-  /** The copies of superblocks that were damaged when the node started. */
-  #damagedCopies: readonly Key[] = [];
+  /** The copies of superblocks that were corrupt when the node started. */
+  #corruptCopies: readonly Key[] = [];
   /** The checkpoint that is being written. */
   #job: CheckpointJob<V> | null = null;
   /** The writer of the latest complete checkpoint. */
@@ -76,8 +76,8 @@ export class Contents<V> {
     return this.#job;
   }
 
-  beginIncarnation(incarnation: number, { nextGeneration, damagedCopies, aborted }: Found): void {
-    this.#damagedCopies = damagedCopies;
+  beginIncarnation(incarnation: number, { nextGeneration, corruptCopies, aborted }: Found): void {
+    this.#corruptCopies = corruptCopies;
     this.#head = { ...this.#head, incarnation, nextGeneration };
     if (aborted !== null) this.#head = { ...this.#head, state: { ...this.#head.state, aborted } };
   }
@@ -103,7 +103,7 @@ export class Contents<V> {
 
   /**
    * Puts the records of a write into a batch.
-   * @throws StorageError when a record that the write replaces is damaged
+   * @throws StorageError when a record that the write replaces is corrupt
    */
   take(draft: Draft<V>, write: DiskWrite): void {
     switch (write.type) {
@@ -284,7 +284,7 @@ export class Contents<V> {
   ): { puts: Put<V>[]; head: Superblock } {
     const head = { ...this.#head, batch: draft.batch };
     this.#head = head;
-    const superblock = superblockPuts(this.#codec, head, isFirst, this.#damagedCopies);
+    const superblock = superblockPuts(this.#codec, head, isFirst, this.#corruptCopies);
     return { puts: [...draft.puts(head.base.index), ...removals, ...superblock], head };
   }
 

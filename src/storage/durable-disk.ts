@@ -151,7 +151,7 @@ export class DurableDisk<V> implements Disk {
 
   /**
    * Verifies the next records of the state that the node has started with, and removes leftovers of crashes among them.
-   * A damaged record is a failure of the disk.
+   * A corrupt record is a failure of the disk.
    * @returns whether there are more; or the failure
    */
   scrub(records: number): boolean | DiskFailure {
@@ -176,7 +176,7 @@ export class DurableDisk<V> implements Disk {
 
   /**
    * Reads and verifies the items of the conflict store. Must be called before the first write.
-   * @throws StorageError when an item is damaged or missing
+   * @throws StorageError when an item is corrupt or missing
    */
   *storeItems(): Iterable<readonly [id: string, text: string]> {
     const audit = new Audit();
@@ -278,13 +278,13 @@ export class DurableDisk<V> implements Disk {
     }
   }
 
-  /** Runs a change of the contents. A damaged record in its way is a failure of the disk. */
+  /** Runs a change of the contents. A corrupt record in its way is a failure of the disk. */
   #failing<R>(change: () => R): R | undefined {
     try {
       return change();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      this.#fail({ kind: 'damaged', text: error.message });
+      this.#fail({ kind: 'corrupt', text: error.message });
     }
   }
 
@@ -361,12 +361,12 @@ function openedOf<V>(
   try {
     return { disk, restored: restoredOf(disk, superblock, found, incarnation) };
   } catch (error) {
-    if (error instanceof StorageError) return { kind: 'damaged', text: error.message };
+    if (error instanceof StorageError) return { kind: 'corrupt', text: error.message };
     throw error;
   }
 }
 
-/** @throws StorageError when the record of a deletion is damaged */
+/** @throws StorageError when the record of a deletion is corrupt */
 function restoredOf<V>(
   disk: DurableDisk<V>,
   superblock: Superblock,
@@ -395,7 +395,7 @@ function restoredOf<V>(
     ...(cluster === undefined ? {} : { cluster }),
   };
   const hasStore = store.count > 0 || Object.keys(counters).length > 0;
-  // The node does not read the items of an empty store. This reads the deletion records, so that damage is found.
+  // The node does not read the items of an empty store. This reads the deletion records, so that corruption is found.
   if (!hasStore) Array.from(disk.storeItems());
   return {
     incarnation,

@@ -18,7 +18,7 @@ export const MAX_KEY_BYTES = 1950;
 /** A change of one key: its new value, or null for its removal. */
 export type Put<V> = readonly [key: Key, value: V | null];
 
-/** A read of a range throws `StorageError` rather than return a damaged key, or miss a record because of one. */
+/** A read of a range throws `StorageError` rather than return a corrupt key, or miss a record because of one. */
 export type Engine<V> = {
   /** True while committed records pile up in memory. Work that can wait should add none. */
   readonly isBehind?: boolean;

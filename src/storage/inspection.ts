@@ -17,9 +17,9 @@ import { StorageError } from './storage-error.ts';
 import { isValid, readSuperblocks, type Superblock, type Tally, type Validity } from './superblock.ts';
 import { Audit, latestVersions, readItemRecord } from './table.ts';
 
-/** What a data directory contains, and which records are damaged. */
+/** What a data directory contains, and which records are corrupt. */
 export type Inspection = {
-  /** The newest superblock; null if there is none, or it is damaged. */
+  /** The newest superblock; null if there is none, or it is corrupt. */
   readonly superblock: Superblock | null;
   /** The latest membership in the log; null if there is none. */
   readonly members: Membership | null;
@@ -35,9 +35,9 @@ export type Inspection = {
   readonly records: Part;
   readonly torn: number;
   readonly replaced: number;
-  /** The damage that prevents a node from starting or continuing: each damaged or missing record. */
-  readonly damage: readonly string[];
-  /** The damage that the node repairs when it starts. */
+  /** The corruption that prevents a node from starting or continuing: each corrupt or missing record. */
+  readonly corruption: readonly string[];
+  /** The corruption that the node repairs when it starts. */
   readonly repairable: readonly string[];
 };
 
@@ -45,19 +45,19 @@ type Part = { readonly items: number; readonly bytes: number };
 
 /** Reads and verifies every record. Changes nothing. */
 export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
-  const damage = new Set<string>();
-  /** Returns the result of `read`; null if it finds damage, which is added to the list. */
+  const corruption = new Set<string>();
+  /** Returns the result of `read`; null if it finds corruption, which is added to the list. */
   const noting = <T>(read: () => T): T | null => {
     try {
       return read();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      damage.add(error.fault);
+      corruption.add(error.fault);
       return null;
     }
   };
   const newest = noting(() => readSuperblocks(engine, codec, () => isOtherwiseEmpty(engine)).newest);
-  const records = verify(engine, codec, newest, damage);
+  const records = verify(engine, codec, newest, corruption);
   const found = noting(() => recover(engine, codec, Number.POSITIVE_INFINITY));
   const part = (table: TableName, validity: Validity, what: string, tally: Tally): Part =>
     noting(() => audit(engine, codec, table, validity, what, tally)) ?? { items: tally.count, bytes: 0 };
@@ -88,7 +88,7 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
     records,
     torn: found?.torn.length ?? 0,
     replaced: (found?.garbage ?? []).reduce((sum, one) => sum + ('keys' in one ? one.keys.length : 0), 0),
-    damage: [...damage],
+    corruption: [...corruption],
     repairable: found?.repaired ?? [],
   };
 }
@@ -99,15 +99,20 @@ function membersIn(entries: readonly Entry[]): Membership | null {
 }
 
 /** Verifies every record. Skips records of unfinished batches, because they were never acknowledged. */
-function verify<V>(engine: Engine<V>, codec: Codec<V>, newest: Superblock | null, damage: Set<string>): Part {
+function verify<V>(
+  engine: Engine<V>,
+  codec: Codec<V>,
+  newest: Superblock | null,
+  corruption: Set<string>,
+): Part {
   let items = 0;
   let bytes = 0;
   for (const [key, value] of engine.range('\x01', '\xff'.repeat(8))) {
     items += 1;
     bytes += codec.bytes(value);
-    if (!isKey(key)) damage.add(`${describeKey(key)} has an unknown record type`);
+    if (!isKey(key)) corruption.add(`${describeKey(key)} has an unknown record type`);
     else if (key[0] !== 'B' && !isTorn(key, newest) && codec.open(key, value) === undefined) {
-      damage.add(`${describeKey(key)} is damaged`);
+      corruption.add(`${describeKey(key)} is corrupt`);
     }
   }
   return { items, bytes };

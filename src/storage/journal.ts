@@ -56,10 +56,10 @@ export function serializeFrame({ number, batch }: Frame): Uint8Array {
  *
  * A crash may leave any sectors of the last frame unwritten, which are then zeros. Such a frame was never
  * acknowledged, and is ignored. A frame with no more zero sectors than its header says, or with other frames behind
- * it, was acknowledged. If its checksum is wrong, it is damaged.
+ * it, was acknowledged. If its checksum is wrong, it is corrupt.
  *
  * @param name the name of the file for errors
- * @throws StorageError when an acknowledged frame is damaged
+ * @throws StorageError when an acknowledged frame is corrupt
  */
 export function readFrames(bytes: Uint8Array, name: string): Frame[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -71,7 +71,7 @@ export function readFrames(bytes: Uint8Array, name: string): Frame[] {
     const isNext = head !== null && (before === undefined || head.number === before + 1);
     const batch = isNext ? readBody(bytes, view, position, head) : null;
     if (head === null || batch === null) {
-      if (!isUnfinished(bytes, view, position, head)) throw damagedFrame(name, position, before);
+      if (!isUnfinished(bytes, view, position, head)) throw corruptFrame(name, position, before);
       return frames;
     }
     frames.push({ number: head.number, batch });
@@ -143,11 +143,11 @@ function countZeroSectors(bytes: Uint8Array, from: number, to: number): number {
   return count;
 }
 
-function damagedFrame(name: string, position: number, before: number | undefined): StorageError {
+function corruptFrame(name: string, position: number, before: number | undefined): StorageError {
   const which = before === undefined ? 'the first batch' : `batch ${before + 1}`;
   return new StorageError(
-    'damaged',
-    `${which} of the journal (${name}, byte ${position}) is damaged`,
+    'corrupt',
+    `${which} of the journal (${name}, byte ${position}) is corrupt`,
     `acknowledged data is lost on this node; ${RESTORE}`,
   );
 }

@@ -4,7 +4,7 @@ import { type Frame, readFrames, serializeFrame } from './journal.ts';
 import { Layer, Layered } from './memory-engine.ts';
 import { CheckedRecords } from './records.ts';
 import { checkFormat } from './recovery.ts';
-import { damaged, RESTORE, StorageError } from './storage-error.ts';
+import { corrupt, RESTORE, StorageError } from './storage-error.ts';
 
 type Bytes = Uint8Array;
 type Done = (failure: DiskFailure | null) => void;
@@ -90,7 +90,7 @@ export class JournaledEngine implements Engine<Bytes> {
    * Moves the batches in existing journals to the inner engine, and starts new journals.
    * @param opened called with the engine, or with the failure of a write
    * @param accept sees the data before anything is written, and may throw
-   * @throws StorageError when a batch is damaged or missing
+   * @throws StorageError when a batch is corrupt or missing
    */
   static open(
     files: JournalFiles,
@@ -276,14 +276,14 @@ function replay(files: JournalFiles, inner: Engine<Bytes>) {
     const bytes = files.read(path);
     if (bytes !== null) return readFrames(bytes, path);
     if (inner.get(APPLIED_KEY) === null) return [];
-    throw new StorageError('damaged', `${path} is missing, and with it the latest writes`, MISSING_ADVICE);
+    throw new StorageError('corrupt', `${path} is missing, and with it the latest writes`, MISSING_ADVICE);
   });
   const frames = journals.sort((a, b) => (a[0]?.number ?? 0) - (b[0]?.number ?? 0)).flat();
   for (const frame of frames) {
     if (frame.number <= number) continue;
     if (frame.number > number + 1) {
       throw new StorageError(
-        'damaged',
+        'corrupt',
         `batch ${number + 1} is missing: the database ends at batch ${number}, and the journal begins at batch ${frame.number}`,
         MISSING_ADVICE,
       );
@@ -300,9 +300,9 @@ function appliedNumber(inner: Engine<Bytes>): number {
   if (record === null) return 0;
   const number = RECORDS.open(APPLIED_KEY, record);
   if (typeof number === 'number') return number;
-  // A newer format may encode this record differently, which is no damage.
+  // A newer format may encode this record differently, which is not corruption.
   checkFormat(inner, RECORDS);
-  throw damaged('the record that says which batches the database contains is damaged');
+  throw corrupt('the record that says which batches the database contains is corrupt');
 }
 
 /** The number comes last. After a crash before it, the journal still has all these batches. */

@@ -3,7 +3,7 @@ import { crc32 } from '../util/hash.ts';
 import { pack, unpack } from '../wire/packing.ts';
 import type { Key } from './engine.ts';
 
-/** Converts the content of records to the values of an engine, and detects damage. */
+/** Converts the content of records to the values of an engine, and detects corruption. */
 export type Codec<V> = {
   seal(key: Key, content: Json): V;
   /** Like `seal`, for content that is given as JSON text. */

@@ -19,7 +19,7 @@ import {
   wholeGeneration,
 } from './keys.ts';
 import type { Codec } from './records.ts';
-import { damaged, StorageError } from './storage-error.ts';
+import { corrupt, StorageError } from './storage-error.ts';
 import { isValid, readSuperblocks, type Superblock, type Validity } from './superblock.ts';
 
 /** The state that `recover` has found in an engine. */
@@ -36,10 +36,10 @@ export type Found = {
   readonly aborted: NonNullable<Validity['aborted']> | null;
   /** Higher than all generations of the state that were ever used, even by unfinished batches. */
   readonly nextGeneration: number;
-  /** Damaged copies of superblocks whose other copy is intact. */
+  /** Corrupt copies of superblocks whose other copy is intact. */
   readonly repaired: readonly string[];
-  /** All damaged copies of superblocks, including those that a crash explains. */
-  readonly damagedCopies: readonly Key[];
+  /** All corrupt copies of superblocks, including those that a crash explains. */
+  readonly corruptCopies: readonly Key[];
 };
 
 /** The start searches a state with at most so many items for leftovers of a crash. `Scrubber` does it for larger ones. */
@@ -50,18 +50,18 @@ const SEARCHED_ITEMS = 20_000;
  * crash, and were never acknowledged. Everything that the superblock describes must be there and intact, because Raft
  * depends on it. For items, this reads only the keys. The items themselves are verified when they are read.
  *
- * @throws StorageError when a record is damaged or missing, or the format is unknown
+ * @throws StorageError when a record is corrupt or missing, or the format is unknown
  */
 export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = SEARCHED_ITEMS): Found {
-  // A newer format may have other kinds of records, which are no damage.
+  // A newer format may have other kinds of records, which are not corruption.
   checkFormat(engine, codec);
   for (const { from, to } of OUTSIDE) {
-    for (const key of engine.keys(from, to)) throw damaged(`${describeKey(key)} has an unknown record type`);
+    for (const key of engine.keys(from, to)) throw corrupt(`${describeKey(key)} has an unknown record type`);
   }
   const {
     newest,
     repaired,
-    damaged: damagedCopies,
+    corrupt: corruptCopies,
   } = readSuperblocks(engine, codec, () => isOtherwiseEmpty(engine));
   if (newest === null)
     return {
@@ -72,7 +72,7 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = S
       aborted: null,
       nextGeneration: 1,
       repaired,
-      damagedCopies,
+      corruptCopies,
     };
   const log = readLog(engine, codec, newest);
   const { state, batch } = newest;
@@ -89,7 +89,7 @@ export function recover<V>(engine: Engine<V>, codec: Codec<V>, searchedItems = S
       : [...(state.aborted ?? []).filter(([first]) => first <= state.batch), [state.batch + 1, batch + 1]],
     nextGeneration: items.nextGeneration,
     repaired,
-    damagedCopies,
+    corruptCopies,
   };
 }
 
@@ -126,7 +126,7 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last, che
     const due = base.index + 1 + entries.length;
     const end = Math.min(lastOf(key), through);
     if (end < due) return garbage.push(key);
-    if (firstOf(key) > due) throw damaged(`log record ${due} is missing`);
+    if (firstOf(key) > due) throw corrupt(`log record ${due} is missing`);
     const content = openLogRecord(codec, record);
     for (let index = due; index <= end; index += 1) {
       const entry = content.entries[index - content.first] as Entry;
@@ -136,7 +136,7 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last, che
   const { from, to } = allOf('L');
   for (const record of engine.range(from, to)) {
     const [key] = record;
-    if (!isKey(key)) throw damaged(`${describeKey(key)} has an unknown record type`);
+    if (!isKey(key)) throw corrupt(`${describeKey(key)} has an unknown record type`);
     if (batchOf(key) > batch) torn.push(key);
     else if (firstOf(key) > last || lastOf(key) <= base.index || batchOf(key) < latestBatch)
       garbage.push(key);
@@ -148,7 +148,7 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last, che
   }
   if (latest !== null) take(latest, last);
   if (entries.length < last - base.index)
-    throw damaged(`log record ${base.index + 1 + entries.length} is missing`);
+    throw corrupt(`log record ${base.index + 1 + entries.length} is missing`);
   return { entries, torn, garbage };
 }
 
@@ -167,12 +167,12 @@ export function findLogRecord<V>(engine: Engine<V>, codec: Codec<V>, index: numb
     const content = openLogRecord(codec, record);
     if (content.entries[index - content.first]?.term === term) return content;
   }
-  throw damaged(`log record ${index} is missing`);
+  throw corrupt(`log record ${index} is missing`);
 }
 
 function openLogRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, value: V]): LogRecord {
   const entries = codec.open(key, value);
-  if (!Array.isArray(entries)) throw damaged(`${describeKey(key)} is damaged`);
+  if (!Array.isArray(entries)) throw corrupt(`${describeKey(key)} is corrupt`);
   return { first: firstOf(key), entries };
 }
 
@@ -188,7 +188,7 @@ function sortItems<V>(engine: Engine<V>, superblock: Superblock, withState: bool
   const generations: Garbage[] = [];
   const checked = (key: Key) => {
     if (isKey(key)) return key;
-    throw damaged(`${describeKey(key)} has an unknown record type`);
+    throw corrupt(`${describeKey(key)} has an unknown record type`);
   };
   const sort = ({ from, to }: KeyRange, validity: Validity) => {
     let before: Key | null = null;

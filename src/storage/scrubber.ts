@@ -1,7 +1,7 @@
 import type { Engine, Key } from './engine.ts';
 import { batchOf, describeKey, following, isKey, placeOf, stateTable } from './keys.ts';
 import type { Codec } from './records.ts';
-import { damaged } from './storage-error.ts';
+import { corrupt } from './storage-error.ts';
 import { isValid, type Superblock } from './superblock.ts';
 import { readItemRecord } from './table.ts';
 
@@ -34,7 +34,7 @@ export class Scrubber<V> {
   /**
    * Reads about so many records.
    * @returns the keys of those that no reader needs, in the order in which they must be removed
-   * @throws StorageError when a record is damaged
+   * @throws StorageError when a record is corrupt
    */
   next(records: number): readonly Key[] {
     const state = this.#state;
@@ -47,7 +47,7 @@ export class Scrubber<V> {
     this.#from = null;
     for (const record of range) {
       const [key] = record;
-      if (!isKey(key)) throw damaged(`${describeKey(key)} has an unknown record type`);
+      if (!isKey(key)) throw corrupt(`${describeKey(key)} has an unknown record type`);
       if (placeOf(key) !== place) {
         if (count >= records) {
           this.#from = key;

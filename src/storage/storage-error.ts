@@ -1,7 +1,7 @@
 /** Why a node cannot start from its directory, or continue with it. */
 export type StorageErrorKind =
-  /** A record that was acknowledged is damaged or missing. */
-  | 'damaged'
+  /** A record that was acknowledged is corrupt or missing. */
+  | 'corrupt'
   /** The directory was written by a version of Actorum whose format this version cannot read. */
   | 'format'
   /** The directory belongs to another node or cluster. */
@@ -32,19 +32,19 @@ export class StorageError extends Error {
 export const RESTORE =
   'if the rest of the cluster is running, empty the directory and start the node again to copy the data from its peers';
 
-/** @param fault names the record and the damage, such as "log record 17 is damaged" */
-export function damaged(fault: string): StorageError {
+/** @param fault names the record and the corruption, such as "log record 17 is corrupt" */
+export function corrupt(fault: string): StorageError {
   return new StorageError(
-    'damaged',
+    'corrupt',
     fault,
-    `acknowledged data is lost on this node ("npx actorum inspect-data" lists all damage); ${RESTORE}`,
+    `acknowledged data is lost on this node ("npx actorum inspect-data" lists all corruption); ${RESTORE}`,
   );
 }
 
 /** The error of a node whose audit at this log index has given another hash than that of the majority. */
 export function diverged(index: number): StorageError {
   return new StorageError(
-    'damaged',
+    'corrupt',
     `the data of this node differs from that of the majority at index ${index}`,
     RESTORE,
   );

@@ -4,7 +4,7 @@ import { describeWriter, isSupported, OLDEST_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Slot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
-import { damaged, StorageError } from './storage-error.ts';
+import { corrupt, StorageError } from './storage-error.ts';
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };
@@ -30,7 +30,7 @@ export function isValid(batch: number, { batch: last, aborted }: Validity): bool
 /**
  * Describes the acknowledged state. It is the last record of every batch, so a batch without its superblock does not
  * count. Superblocks alternate between two slots, and each slot has two copies. A crash during a write leaves the
- * previous superblock, and damage to one copy leaves the other.
+ * previous superblock, and corruption of one copy leaves the other.
  */
 export type Superblock = {
   /** The cluster format. No record of the directory has a newer one. */
@@ -99,18 +99,18 @@ export function emptySuperblock(identity: Identity): Superblock {
  *
  * @param both also writes the other slot, after the batch's own. The first batch of each start does this, so that all
  * four copies are intact
- * @param damaged copies that a crash has damaged. They are written before the other copy of their slot: a crash may
+ * @param corrupt copies that a crash has corrupted. They are written before the other copy of their slot: a crash may
  * leave the first write incomplete, and that must never destroy the only intact copy
  */
 export function superblockPuts<V>(
   codec: Codec<V>,
   superblock: Superblock,
   both: boolean,
-  damaged: readonly Key[],
+  corrupt: readonly Key[],
 ): Put<V>[] {
   const own: Slot = superblock.batch % 2 === 0 ? 0 : 1;
   const content = superblock as unknown as Json;
-  if (!both && damaged.length === 0) {
+  if (!both && corrupt.length === 0) {
     const [first, second] = KEYS[own];
     return [
       [first, codec.seal(first, content)],
@@ -120,7 +120,7 @@ export function superblockPuts<V>(
   const slots: readonly Slot[] = both ? [own, own === 0 ? 1 : 0] : [own];
   return slots.flatMap((slot) => {
     const isSecondFirst =
-      damaged.includes(superblockKey(slot, 1)) && !damaged.includes(superblockKey(slot, 0));
+      corrupt.includes(superblockKey(slot, 1)) && !corrupt.includes(superblockKey(slot, 0));
     const keys = (isSecondFirst ? ([1, 0] as const) : COPIES).map((copy) => superblockKey(slot, copy));
     return keys.map((key): Put<V> => [key, codec.seal(key, content)]);
   });
@@ -135,27 +135,27 @@ const KEYS = [
 
 /** The state of one of the four copies of the superblock. */
 type Copy = { readonly slot: Slot; readonly copy: Slot } & (
-  | { readonly is: 'absent' | 'damaged' }
+  | { readonly is: 'absent' | 'corrupt' }
   | { readonly is: 'intact'; readonly superblock: Superblock }
 );
 
 export type Superblocks = {
   /** The newest superblock; null if nothing was ever acknowledged. */
   readonly newest: Superblock | null;
-  /** Damaged copies whose other copy is intact. */
+  /** Corrupt copies whose other copy is intact. */
   readonly repaired: readonly string[];
-  /** All damaged copies, including those that a crash explains. */
-  readonly damaged: readonly Key[];
+  /** All corrupt copies, including those that a crash explains. */
+  readonly corrupt: readonly Key[];
 };
 
 /**
  * Finds the newest superblock.
  *
  * A crash can interrupt the write of a slot after its first copy, or within it. Then the second copy still has the
- * earlier superblock of that slot, and the other slot has the newest acknowledged one. A crash never damages both
+ * earlier superblock of that slot, and the other slot has the newest acknowledged one. A crash never corrupts both
  * copies of a slot.
  *
- * @throws StorageError when both copies of a slot are damaged, or the format is unknown
+ * @throws StorageError when both copies of a slot are corrupt, or the format is unknown
  */
 export function readSuperblocks<V>(
   engine: Engine<V>,
@@ -178,21 +178,21 @@ export function readSuperblocks<V>(
   for (const slot of [0, 1] as const) {
     const own = copies.filter((copy) => copy.slot === slot);
     if (own.some(({ is }) => is === 'intact')) continue;
-    if (isTornFirstBatch && own.filter(({ is }) => is === 'damaged').length <= 1) continue;
-    throw damaged(
-      `superblock ${slot} (both copies) is ${own.every(({ is }) => is === 'absent') ? 'missing' : 'damaged'}`,
+    if (isTornFirstBatch && own.filter(({ is }) => is === 'corrupt').length <= 1) continue;
+    throw corrupt(
+      `superblock ${slot} (both copies) is ${own.every(({ is }) => is === 'absent') ? 'missing' : 'corrupt'}`,
     );
   }
   const repaired = copies.flatMap(({ is, slot, copy }) => {
     // If a crash has interrupted the write of this slot, the newest superblock is in the other slot, and nothing is
-    // damaged.
+    // corrupt.
     const isTrue = copies.some(
       (other) => other.slot === slot && other.is === 'intact' && other.superblock.batch === newest?.batch,
     );
     return is === 'intact' || isTornFirstBatch || !isTrue ? [] : [`superblock ${slot}, copy ${copy}`];
   });
-  const spoiled = copies.filter(({ is }) => is === 'damaged');
-  return { newest, repaired, damaged: spoiled.map(({ slot, copy }) => superblockKey(slot, copy)) };
+  const spoiled = copies.filter(({ is }) => is === 'corrupt');
+  return { newest, repaired, corrupt: spoiled.map(({ slot, copy }) => superblockKey(slot, copy)) };
 }
 
 function unknownFormat(format: number): StorageError {
@@ -209,6 +209,6 @@ function readCopy<V>(engine: Engine<V>, codec: Codec<V>, slot: Slot, copy: Slot)
   if (value === null) return { slot, copy, is: 'absent' };
   const content = codec.open(key, value);
   const isOne = typeof content === 'object' && content !== null && 'format' in content;
-  if (!isOne) return { slot, copy, is: 'damaged' };
+  if (!isOne) return { slot, copy, is: 'corrupt' };
   return { slot, copy, is: 'intact', superblock: content as unknown as Superblock };
 }

@@ -18,7 +18,7 @@ import {
   versionsOf,
 } from './keys.ts';
 import type { Codec } from './records.ts';
-import { damaged } from './storage-error.ts';
+import { corrupt } from './storage-error.ts';
 import { EMPTY, isValid, type Superblock, type Tally, type Validity } from './superblock.ts';
 
 /** `readAll` yields chunks of about this size. A chunk of `read` also ends when it has skipped so much. */
@@ -78,13 +78,13 @@ export class Audit {
   expect(what: string, { count, sum }: Tally): void {
     if (count === this.#count && sum === this.#sum) return;
     const found = count === this.#count ? 'other items than were written' : `${this.#count}`;
-    throw damaged(`${what} should have ${count} item${count === 1 ? '' : 's'} and has ${found}`);
+    throw corrupt(`${what} should have ${count} item${count === 1 ? '' : 's'} and has ${found}`);
   }
 }
 
 /**
  * Reads the name and the value from an item's record; null if the item was removed.
- * @throws StorageError when the record is damaged
+ * @throws StorageError when the record is corrupt
  */
 export function readItemRecord<V>(codec: Codec<V>, record: readonly [key: Key, value: V]): StateItem | null {
   const item = openItemRecord(codec, record);
@@ -93,7 +93,7 @@ export function readItemRecord<V>(codec: Codec<V>, record: readonly [key: Key, v
 
 function openItemRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, value: V]): ScannedItem {
   const content = codec.open(key, value);
-  if (!Array.isArray(content)) throw damaged(`${describeKey(key)} is damaged`);
+  if (!Array.isArray(content)) throw corrupt(`${describeKey(key)} is corrupt`);
   return content as unknown as ScannedItem;
 }
 
@@ -290,7 +290,7 @@ export class Table<V> {
 
   /**
    * Changes or removes an item.
-   * @throws StorageError when the replaced version is damaged
+   * @throws StorageError when the replaced version is corrupt
    */
   change({ name, value, isNew, isText }: StateChange, batch: number): Change<V> {
     const versions = versionsOf(this.#name, name);
@@ -350,7 +350,7 @@ export class Table<V> {
     if (found == null) return null;
     const [key, value] = found;
     const content = this.#codec.open(key, value);
-    if (content === undefined) throw damaged(`${describeKey(key)} is damaged`);
+    if (content === undefined) throw corrupt(`${describeKey(key)} is corrupt`);
     const fingerprint = isRemoval(content) ? null : this.#codec.fingerprint(value);
     return { key, fingerprint, older: versions.flatMap((version) => version?.[0] ?? []) };
   }

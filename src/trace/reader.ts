@@ -17,7 +17,7 @@ export function parseHeader(line: string): TraceHeader | Problem {
     };
   }
   if (!isTexts(value.nodes) || !isTexts(value.charts) || typeof value.ran !== 'string') {
-    return { problem: 'has a damaged header: "ran" must be a string, "nodes" and "charts" lists of strings' };
+    return { problem: 'has a corrupt header: "ran" must be a string, "nodes" and "charts" lists of strings' };
   }
   return value as unknown as TraceHeader;
 }
@@ -34,7 +34,7 @@ export function parseRecord(line: string): TraceRecord | Problem {
   const isWhole = isNumber(value.t) && Object.entries(checks).every(([field, check]) => check(value[field]));
   return isWhole
     ? (value as unknown as TraceRecord)
-    : { problem: `is a damaged record: ${line.length <= 80 ? line : `${line.slice(0, 80)}…`}` };
+    : { problem: `is a corrupt record: ${line.length <= 80 ? line : `${line.slice(0, 80)}…`}` };
 }
 
 const isText = (value: unknown) => typeof value === 'string';

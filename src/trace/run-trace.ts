@@ -43,7 +43,7 @@ export class RunTrace {
   }
 
   /**
-   * Takes a line of a node's trace: first its header, then records. Damaged records are skipped, and counted as
+   * Takes a line of a node's trace: first its header, then records. Corrupt records are skipped, and counted as
    * dropped.
    */
   readonly takeLine = (node: string, line: string): void => {

@@ -183,12 +183,12 @@ it('refuses a cluster that has a key or an actor', async () => {
   expect((await ask(target, '/kv')).items).toEqual([]);
 });
 
-it('refuses a damaged file, and removes what it has loaded before a malformed record', async () => {
+it('refuses a corrupt file, and removes what it has loaded before a malformed record', async () => {
   const target = await start();
   const whole = readFileSync(file, 'utf8');
   const lines = whole.split('\n');
-  const damaged = join(directory, 'damaged.jsonl');
-  await expect(restoreCommand([target.url, damaged])).rejects.toMatchObject({ name: 'UsageError' });
+  const corrupt = join(directory, 'corrupt.jsonl');
+  await expect(restoreCommand([target.url, corrupt])).rejects.toMatchObject({ name: 'UsageError' });
   let malformed = '';
   const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
   for await (const piece of formatBackup({ version: FORMAT, cluster: 'c', index: 9, time: 0 }, [records]))
@@ -200,17 +200,17 @@ it('refuses a damaged file, and removes what it has loaded before a malformed re
     [`${lines.slice(0, 4).join('\n')}\n`, 'incomplete'],
     [lines.toSpliced(3, 1).join('\n'), 'checksum'],
     [whole.replace('"value":1,', '"value":2,'), 'checksum'],
-    [whole + whole, 'is damaged'],
+    [whole + whole, 'is corrupt'],
     ['{}\n', 'not an Actorum backup'],
     ['', 'is empty'],
     [older, 'was written by an earlier version of actorum'],
     [malformed, 'nothing is restored'],
   ] as const) {
     errors = '';
-    writeFileSync(damaged, text);
-    expect(await restoreCommand([target.url, damaged])).toBe(1);
+    writeFileSync(corrupt, text);
+    expect(await restoreCommand([target.url, corrupt])).toBe(1);
     expect(errors).toContain(problem);
-    expect(readFileSync(damaged, 'utf8')).toBe(text);
+    expect(readFileSync(corrupt, 'utf8')).toBe(text);
     expect((await ask(target, '/kv')).items).toEqual([]);
   }
   expect(await restoreCommand([target.url, file]), errors).toBe(0);

@@ -21,7 +21,7 @@ import { startPipedNode } from './inner-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { PipedNode } from './piped-node.ts';
 
-// The data directory of a node: only one process can use it, and damage in its files is detected.
+// The data directory of a node: only one process can use it, and corruption in its files is detected.
 
 ignoreStalls();
 
@@ -73,7 +73,7 @@ async function fillDatabase(writes: number): Promise<string> {
 }
 
 /** Changes the first byte of a text everywhere in a file. */
-function damage(file: string, found: string): void {
+function corrupt(file: string, found: string): void {
   const bytes = readFileSync(file);
   let places = 0;
   for (let index = bytes.indexOf(found); index >= 0; index = bytes.indexOf(found, index + 1)) {
@@ -180,7 +180,7 @@ describe('a directory has one workload', () => {
   });
 });
 
-describe('damage in a data directory', () => {
+describe('corruption in a data directory', () => {
   it.each([...soakOnly('journal.0'), 'journal.1'])('a directory without its %s is refused', async (name) => {
     await fill(1);
     rmSync(join(directory, name));
@@ -208,38 +208,38 @@ describe('damage in a data directory', () => {
   it.runIf(SOAK)('in a value is reported by inspect-data and by the node, which does not start', async () => {
     const file = await fillDatabase(30);
     expect(await inspectData()).toMatchObject({ code: 0 });
-    damage(file, 'value 17"');
+    corrupt(file, 'value 17"');
     const { code, stdout } = await inspectData('--json');
     expect(code).toBe(1);
-    expect(JSON.parse(stdout).damage).toEqual([
-      expect.stringMatching(/^log record \d+ \(batch \d+\) is damaged$/),
+    expect(JSON.parse(stdout).corruption).toEqual([
+      expect.stringMatching(/^log record \d+ \(batch \d+\) is corrupt$/),
     ]);
-    const damaged = node();
-    damaged.init();
-    expect(await damaged.exit()).toBe(1);
-    expect(damaged.log).toMatch(/log record \d+ \(batch \d+\) is damaged; acknowledged data is lost/);
-    expect(damaged.output).toEqual([]);
+    const corrupt = node();
+    corrupt.init();
+    expect(await corrupt.exit()).toBe(1);
+    expect(corrupt.log).toMatch(/log record \d+ \(batch \d+\) is corrupt; acknowledged data is lost/);
+    expect(corrupt.output).toEqual([]);
   });
 
   it('in the journal is reported, too', async () => {
     await fill(30);
-    damage(join(directory, 'journal.0'), 'value 17"');
-    const fault = /batch \d+ of the journal \(.*journal\.0, byte \d+\) is damaged/;
+    corrupt(join(directory, 'journal.0'), 'value 17"');
+    const fault = /batch \d+ of the journal \(.*journal\.0, byte \d+\) is corrupt/;
     expect(await inspectData()).toMatchObject({ code: 1, stdout: expect.stringMatching(fault) });
-    const damaged = node();
-    damaged.init();
-    expect(await damaged.exit()).toBe(1);
-    expect(damaged.log).toMatch(fault);
-    expect(damaged.output).toEqual([]);
+    const corrupt = node();
+    corrupt.init();
+    expect(await corrupt.exit()).toBe(1);
+    expect(corrupt.log).toMatch(fault);
+    expect(corrupt.output).toEqual([]);
   });
 
   it('a truncated file is reported, and does not crash the process', async () => {
     const file = await fillDatabase(30);
     truncateSync(file, statSync(file).size - 4096);
-    const damaged = realNode();
-    damaged.init();
-    expect(await damaged.exit()).toBe(1);
-    expect(damaged.log).toContain(`${file} is truncated`);
+    const corrupt = realNode();
+    corrupt.init();
+    expect(await corrupt.exit()).toBe(1);
+    expect(corrupt.log).toContain(`${file} is truncated`);
     expect(await inspectData()).toMatchObject({ code: 1, stdout: expect.stringContaining('is truncated') });
   });
 });

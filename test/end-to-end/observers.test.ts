@@ -166,7 +166,7 @@ describe('actorum inspect', () => {
     expect(stderr).toContain(message);
   });
 
-  it('writes one page that contains the run, and reports damaged lines', async () => {
+  it('writes one page that contains the run, and reports corrupt lines', async () => {
     const [file, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const node = startPipedNode(['--trace', file]);
     node.stdin.write(INPUT);
@@ -174,11 +174,11 @@ describe('actorum inspect', () => {
     const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
     const key = '</script><script>alert(1)</script>';
     const evil = { kind: 'send', t: 99, id: 99, from: 'n1', to: 'c1', body: { type: 'x', key } };
-    const damaged = join(folder, 'damaged.jsonl');
-    spawnSync('tee', [damaged], { input: [...lines, JSON.stringify(evil), '{"kind":"st'].join('\n') });
-    const { status, stderr, stdout } = await run(damaged, '--out', page);
+    const corrupt = join(folder, 'corrupt.jsonl');
+    spawnSync('tee', [corrupt], { input: [...lines, JSON.stringify(evil), '{"kind":"st'].join('\n') });
+    const { status, stderr, stdout } = await run(corrupt, '--out', page);
     expect([status, stdout]).toEqual([0, `${page}\n`]);
-    expect(stderr).toContain(`line ${lines.length + 2} of ${damaged} is not JSON`);
+    expect(stderr).toContain(`line ${lines.length + 2} of ${corrupt} is not JSON`);
     const html = readFileSync(page, 'utf8');
     expect(html).not.toContain(key);
     expect(html).toContain(JSON.stringify(evil).replaceAll('<', '\\u003c'));

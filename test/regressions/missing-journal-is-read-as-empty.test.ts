@@ -29,7 +29,7 @@ async function live(batches: number): Promise<void> {
 }
 
 for (const journal of ['journal.0', 'journal.1']) {
-  it(`a directory without its ${journal} is reported as damaged after any acknowledged write`, async () => {
+  it(`a directory without its ${journal} is reported as corrupt after any acknowledged write`, async () => {
     await live(2);
     rmSync(join(directory, journal));
     const inner = await LmdbEngine.open(directory);

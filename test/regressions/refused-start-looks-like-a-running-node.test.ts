@@ -6,7 +6,7 @@ import { apply, emptyWorld } from '../../src/trace/world.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**
- * Found in the live view of `sim --seed 7`. n2 had led term 3. Its disk was damaged, so every later start was
+ * Found in the live view of `sim --seed 7`. n2 had led term 3. Its disk was corrupt, so every later start was
  * refused. The live view still showed n2 as running.
  *
  * Cause: the simulator traced the attempt to start as `restart`, and did not trace that the start was

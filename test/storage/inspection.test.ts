@@ -70,7 +70,7 @@ describe('an inspection', () => {
       store: { items: 1 },
       records: { items: engine.records.size },
       torn: 0,
-      damage: [],
+      corruption: [],
       repairable: [],
     });
   });
@@ -83,17 +83,17 @@ describe('an inspection', () => {
     expect(engine.inFlight).toBe(null);
   });
 
-  it('names every damaged record, not only the first', () => {
+  it('names every corrupt record, not only the first', () => {
     const engine = filled();
     for (const [key, value] of [...engine.range('I', 'T')]) engine.records.set(key, value.slice(0, -1));
-    const { damage } = inspect(engine, new CheckedRecords());
-    expect(damage).toEqual(
+    const { corruption } = inspect(engine, new CheckedRecords());
+    expect(corruption).toEqual(
       expect.arrayContaining([
-        expect.stringMatching(/^log record 1 to 3 \(batch \d+\) is damaged$/),
-        expect.stringMatching(/^state item "a" \(generation 1, batch \d+\) is damaged$/),
-        expect.stringMatching(/^state item "b" \(generation 1, batch \d+\) is damaged$/),
-        expect.stringMatching(/^state item "c" \(generation 2, batch \d+\) is damaged$/),
-        expect.stringMatching(/^store item "l\\"x\\"" \(batch \d+\) is damaged$/),
+        expect.stringMatching(/^log record 1 to 3 \(batch \d+\) is corrupt$/),
+        expect.stringMatching(/^state item "a" \(generation 1, batch \d+\) is corrupt$/),
+        expect.stringMatching(/^state item "b" \(generation 1, batch \d+\) is corrupt$/),
+        expect.stringMatching(/^state item "c" \(generation 2, batch \d+\) is corrupt$/),
+        expect.stringMatching(/^store item "l\\"x\\"" \(batch \d+\) is corrupt$/),
       ]),
     );
   });
@@ -101,27 +101,27 @@ describe('an inspection', () => {
   it('reports missing records', () => {
     const engine = filled();
     for (const key of [...engine.keys('S', 'T')]) engine.records.set(key, null);
-    const { damage } = inspect(engine, new CheckedRecords());
-    expect(damage).toEqual([
+    const { corruption } = inspect(engine, new CheckedRecords());
+    expect(corruption).toEqual([
       'the state should have 2 items and has 0',
       'the snapshot that is being received should have 1 item and has 0',
     ]);
   });
 
-  it('distinguishes damage that is repaired automatically from damage that stops a node', () => {
+  it('distinguishes corruption that is repaired automatically from corruption that stops a node', () => {
     const engine = filled();
     const newest = [...engine.range('B', 'C')].findLast(([key]) => key.endsWith('1'));
     for (const copy of ['B01', 'B11']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
-    const { damage, repairable } = inspect(engine, new CheckedRecords());
-    expect(damage).toEqual([]);
+    const { corruption, repairable } = inspect(engine, new CheckedRecords());
+    expect(corruption).toEqual([]);
     expect(repairable).toHaveLength(1);
     for (const copy of ['B00', 'B10']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
     const worse = inspect(engine, new CheckedRecords());
-    expect(worse.damage).toContain('superblock 0 (both copies) is damaged');
+    expect(worse.corruption).toContain('superblock 0 (both copies) is corrupt');
     expect(worse.superblock).toBe(null);
   });
 
-  it('counts records of interrupted batches, which are not damage', () => {
+  it('counts records of interrupted batches, which are not corruption', () => {
     const engine = filled();
     const { opened } = finish(engine, start(engine));
     opened?.disk.write({
@@ -131,11 +131,14 @@ describe('an inspection', () => {
     });
     opened?.disk.sync(() => {});
     const inspection = inspect(engine.crashed(0, 2), new CheckedRecords());
-    expect(inspection).toMatchObject({ torn: 1, damage: [] });
+    expect(inspection).toMatchObject({ torn: 1, corruption: [] });
   });
 
   it('reports that a directory is empty', () => {
-    expect(inspect(new CrashEngine(), new CheckedRecords())).toMatchObject({ superblock: null, damage: [] });
+    expect(inspect(new CrashEngine(), new CheckedRecords())).toMatchObject({
+      superblock: null,
+      corruption: [],
+    });
   });
 
   it.each([
@@ -148,7 +151,7 @@ describe('an inspection', () => {
       const content = codec.open(key, value) as { readonly [name: string]: never };
       engine.records.set(key, codec.seal(key, { ...content, format }));
     }
-    expect(inspect(engine, codec).damage).toEqual([
+    expect(inspect(engine, codec).corruption).toEqual([
       `the directory was written by ${which} version of actorum (format ${format}; this version reads format ${FORMAT})`,
     ]);
   });

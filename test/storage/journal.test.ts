@@ -129,7 +129,7 @@ describe('a journal', () => {
       if (found instanceof StorageError) {
         seen.told += 1;
         if (seen.told % 100 === 0)
-          expect(found.fault).toMatch(/of the journal \(journal\.0, byte \d+\) is damaged$/);
+          expect(found.fault).toMatch(/of the journal \(journal\.0, byte \d+\) is corrupt$/);
       } else {
         expect(whole[index], `byte ${index}`).toBe(0xff);
         seen.harmless += 1;
@@ -139,7 +139,7 @@ describe('a journal', () => {
     expect(seen.harmless).toBeGreaterThan(100);
   });
 
-  it('a value of zeros does not make a damaged last frame look unfinished', () => {
+  it('a value of zeros does not make a corrupt last frame look unfinished', () => {
     const frame = serializeFrame({
       number: 1,
       batch: [
@@ -206,7 +206,7 @@ describe('a journal in front of a slow database', () => {
     return { results, waiting, isAborted: compaction?.signal.aborted };
   }
 
-  it.each([null, { kind: 'damaged', text: 'a page is damaged' } as const])(
+  it.each([null, { kind: 'corrupt', text: 'a page is corrupt' } as const])(
     'stops growing, and passes on the result %j',
     (result) => {
       const { results, waiting } = fill({ isCompacting: false });

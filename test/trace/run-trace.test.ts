@@ -88,7 +88,7 @@ test('each node counts from its own start; in the trace of the bench all count f
   ]);
 });
 
-test('a damaged line is a gap; what has no header is no trace', () => {
+test('a corrupt line is a gap; what has no header is no trace', () => {
   const records = taken([
     ['n1', header(1000)],
     ['n2', 'hello'],

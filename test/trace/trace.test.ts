@@ -102,7 +102,7 @@ describe('the reader', () => {
     [JSON.stringify({ ...HEADER, version: 1 }), 'is a trace of version 1; this program reads version 2'],
     [
       JSON.stringify({ ...HEADER, nodes: 'n1' }),
-      'has a damaged header: "ran" must be a string, "nodes" and "charts" lists of strings',
+      'has a corrupt header: "ran" must be a string, "nodes" and "charts" lists of strings',
     ],
   ])('rejects a file that begins with %j', (first, problem) => {
     expect(parseHeader(first)).toEqual({ problem });
@@ -114,9 +114,9 @@ describe('the reader', () => {
     ['{"kind":"song","t":1}', 'is a record of the unknown kind "song"'],
     [
       '{"kind":"send","t":1,"id":7,"from":"n1"}',
-      'is a damaged record: {"kind":"send","t":1,"id":7,"from":"n1"}',
+      'is a corrupt record: {"kind":"send","t":1,"id":7,"from":"n1"}',
     ],
-    [JSON.stringify({ ...step, t: 'soon' }), expect.stringMatching(/^is a damaged record: /)],
+    [JSON.stringify({ ...step, t: 'soon' }), expect.stringMatching(/^is a corrupt record: /)],
   ])('says what is wrong with the line %s', (line, problem) => {
     expect(parseRecord(line)).toEqual({ problem });
   });

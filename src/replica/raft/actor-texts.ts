@@ -1,6 +1,6 @@
 import type { ActorChange, ActorRow, TextDelta } from '../../../machines/durable/changes.ts';
 import { type JsonText, OMITTED } from '../../../machines/json.ts';
-import { damaged } from '../../storage/storage-error.ts';
+import { corrupt } from '../../storage/storage-error.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../wire/delta.ts';
 import type { StateItems } from './state-items.ts';
@@ -41,7 +41,7 @@ export type SplitRow = { readonly row: ActorRow; readonly texts: Texts };
 export type WrittenRow = SplitRow & { readonly viewDelta: VerifiedDelta | undefined };
 
 /** The methods of `StateItems` that are needed to read a base text. */
-export type BaseReader = Pick<StateItems, 'get' | 'reportDamage'>;
+export type BaseReader = Pick<StateItems, 'get' | 'reportCorruption'>;
 
 type BaseItem = readonly [revision: number, text: string];
 /** An actor's `view` or `details` after a change. `isNewBase` means that it must be stored as a new base text. */
@@ -153,14 +153,15 @@ function rebuild(items: BaseReader, base: string, delta: TextDelta | null): stri
 
 function readBase(items: BaseReader, base: string): string {
   const item = items.get<BaseItem>(base);
-  if (item === undefined) throw items.reportDamage(damaged(`the item ${JSON.stringify(base)} is missing`));
+  if (item === undefined)
+    throw items.reportCorruption(corrupt(`the item ${JSON.stringify(base)} is missing`));
   return item[1];
 }
 
 function patch(items: BaseReader, name: string, before: string, delta: TextDelta): string {
   const text = applyDelta(before, delta);
   if (text !== null) return text;
-  throw items.reportDamage(damaged(`the text rebuilt from ${JSON.stringify(name)} has a wrong checksum`));
+  throw items.reportCorruption(corrupt(`the text rebuilt from ${JSON.stringify(name)} has a wrong checksum`));
 }
 
 function baseName(name: string, base: number): string {

@@ -7,7 +7,7 @@ import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { BLOCKED } from './apply-queue.ts';
-import { estimateSize, isDamage, unlessDamaged } from './state-items.ts';
+import { estimateSize, isCorruption, unlessCorrupt } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
 /** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
@@ -87,7 +87,7 @@ export class AppliedState {
     this.state = state;
     this.#disk = disk;
     this.#host = host;
-    state.items.onDamage = host.onFailure;
+    state.items.onCorruption = host.onFailure;
   }
 
   /** The number of followers to which a snapshot is being sent. */
@@ -176,14 +176,14 @@ export class AppliedState {
 
   /** Reads the evicted ones of these entries from the disk. Returns null if the disk has failed. */
   loadEntries(firstIndex: number, entries: readonly Entry[]): readonly Entry[] | null {
-    return this.#catchDamage(() => loadEntries(this.#disk, firstIndex, entries));
+    return this.#catchCorruption(() => loadEntries(this.#disk, firstIndex, entries));
   }
 
   /** Replaces the in-memory state with the checkpoint on disk. */
   restore(checkpoint: Checkpoint): void {
     // Nothing to do if this checkpoint, or a newer one, has already been restored.
     if (checkpoint.index <= this.#restoredIndex) return;
-    this.#catchDamage(() => {
+    this.#catchCorruption(() => {
       const reader = this.#disk.openSnapshot();
       invariant(
         reader !== null && reader.checkpoint.index >= checkpoint.index,
@@ -191,7 +191,7 @@ export class AppliedState {
         () => ({ checkpoint, holds: reader?.checkpoint }),
       );
       reader.read(null, VERIFIED_BYTES);
-      unlessDamaged(() => this.state.restore(reader));
+      unlessCorrupt(() => this.state.restore(reader));
       this.appliedBytes = 0;
       this.#restoredIndex = reader.checkpoint.index;
     });
@@ -205,7 +205,7 @@ export class AppliedState {
    * @returns null if a newer checkpoint has replaced this one, or if the disk has failed (see `onFailure`)
    */
   chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
-    return this.#catchDamage(() => {
+    return this.#catchCorruption(() => {
       const reader = this.#openReader(to, checkpoint);
       if (reader === null) return null;
       const sent = this.#sent.get(to);
@@ -262,12 +262,12 @@ export class AppliedState {
   }
 
   /** Runs a disk read. If the data is corrupt, reports a disk failure, which stops the node, and returns null. */
-  #catchDamage<R>(read: () => R): R | null {
+  #catchCorruption<R>(read: () => R): R | null {
     try {
       return read();
     } catch (error) {
-      if (!isDamage(error)) throw error;
-      this.#host.onFailure({ kind: 'damaged', text: error.message });
+      if (!isCorruption(error)) throw error;
+      this.#host.onFailure({ kind: 'corrupt', text: error.message });
       return null;
     }
   }

@@ -1,6 +1,6 @@
 import type { Timers } from '../../runtime/ports.ts';
 import { advance, SLICE_COST, SLICE_MS, type Sliced } from '../../util/sliced.ts';
-import { unlessDamaged } from './state-items.ts';
+import { unlessCorrupt } from './state-items.ts';
 
 /** More time than an ordinary entry takes, even on a busy machine. */
 const ENTRY_MS = 1;
@@ -75,7 +75,7 @@ export class ApplyQueue {
       const [task] = this.#tasks;
       if (task === undefined) this.#state = 'idle';
       else if (this.#budget <= 0) this.#pause('paused');
-      else unlessDamaged(() => this.#advance(task, isLate));
+      else unlessCorrupt(() => this.#advance(task, isLate));
     }
   }
 

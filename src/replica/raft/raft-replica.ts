@@ -33,7 +33,7 @@ import { ReadGate } from './read-gate.ts';
 import { Readers, type ReadRequest } from './readers.ts';
 import { Requests, type RequestsHost } from './requests.ts';
 import { Sessions } from './sessions.ts';
-import { unlessDamaged } from './state-items.ts';
+import { unlessCorrupt } from './state-items.ts';
 import { ReplicatedState } from './state-machine.ts';
 
 /** The maximum number of client sessions per node (about 100 bytes each). The least recently used is evicted. */
@@ -150,7 +150,7 @@ export class RaftReplica {
         appliedIndex: () => this.state.revision,
         leads: () => this.raft.snapshot.matches('leader'),
         obstacle: () => this.readGate.obstacle,
-        serve: (key) => unlessDamaged(() => this.state.serve(key)),
+        serve: (key) => unlessCorrupt(() => this.state.serve(key)),
         redirect: (submission) => this.#redirects.push(submission),
         endTurn: () => this.endTurn(),
         answer: (answer) => this.#readAnswers.push(answer),
@@ -323,7 +323,7 @@ export class RaftReplica {
 
   /** Stops the replica permanently, as if its disk had failed. `text` tells the operator why, and what to do. */
   halt(text: string): void {
-    this.#core.fail({ kind: 'damaged', text });
+    this.#core.fail({ kind: 'corrupt', text });
   }
 
   /** Returns the current time. The value is cached, so that all events in one batch of input see the same time. */
@@ -355,7 +355,7 @@ export class RaftReplica {
       const { term, actors, entries, reads } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
       if (actors !== undefined && entries.length + reads.length === 0) return;
-      const stamped = unlessDamaged(() => entries.map((entry) => this.#stamp(entry))) ?? [];
+      const stamped = unlessCorrupt(() => entries.map((entry) => this.#stamp(entry))) ?? [];
       return this.#core.tell({
         type: 'requests.proposed',
         from: message.from,

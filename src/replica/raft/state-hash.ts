@@ -16,7 +16,7 @@ const HASHED = [STRING_KEYS, CONTENTS, OTHER_KEYS, SPANS, LEASES, ...LEASE_INDEX
 /**
  * Verifies all items, and returns a hash of 32 bits that all nodes share at one index. It is a sum, so it does not depend
  * on which items are in a checkpoint yet. It yields after each chunk of `readAll`.
- * @throws StorageError if an item is damaged or missing
+ * @throws StorageError if an item is corrupt or missing
  */
 export function* hashState(items: FrozenItems): Sliced<number> {
   let sum = 0;

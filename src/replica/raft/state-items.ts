@@ -79,10 +79,10 @@ function release(checkpoint: SharedCheckpoint | null): void {
  * latest checkpoint. Memory holds only the changes since then and a bounded cache, so memory use and start-up time do
  * not grow with the size of the state.
  *
- * A read that finds a corrupt record calls `onDamage` and then throws `StorageError`.
+ * A read that finds a corrupt record calls `onCorruption` and then throws `StorageError`.
  */
 export class StateItems {
-  onDamage: (failure: DiskFailure) => void = () => {};
+  onCorruption: (failure: DiskFailure) => void = () => {};
   /** How often `isolate` has made writes visible. */
   publications = 0;
   #checkpoint: SharedCheckpoint | null = null;
@@ -175,7 +175,7 @@ export class StateItems {
       get: (name) => (version === this.#version ? this.get(name) : read(name)),
       peek: read,
       scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
-      reportDamage: (error) => this.reportDamage(error),
+      reportCorruption: (error) => this.reportCorruption(error),
       readAll: () => this.#readAll(layers, checkpoint),
       close: () => {
         invariant(!isClosed, 'a frozen view is closed once');
@@ -235,9 +235,9 @@ export class StateItems {
     this.settle(checkpoint);
   }
 
-  /** Calls `onDamage` if the error signals corrupt data, and returns the error. */
-  reportDamage(error: unknown): unknown {
-    if (isDamage(error)) this.onDamage({ kind: 'damaged', text: error.message });
+  /** Calls `onCorruption` if the error signals corrupt data, and returns the error. */
+  reportCorruption(error: unknown): unknown {
+    if (isCorruption(error)) this.onCorruption({ kind: 'corrupt', text: error.message });
     return error;
   }
 
@@ -265,7 +265,7 @@ export class StateItems {
     try {
       yield* merged([...sources, checkpoint?.reader.scan(prefix, from) ?? []]) as Iterable<ScannedItem<T>>;
     } catch (error) {
-      throw this.reportDamage(error);
+      throw this.reportCorruption(error);
     }
   }
 
@@ -277,7 +277,7 @@ export class StateItems {
       for (const chunk of checkpoint?.reader.readAll() ?? [])
         yield chunk.filter(([name]) => findChange(layers, name) === undefined);
     } catch (error) {
-      throw this.reportDamage(error);
+      throw this.reportCorruption(error);
     }
     const changes: ScannedItem[] = [];
     for (const change of this.#scan<Json>(layers, null, '', ''))
@@ -289,7 +289,7 @@ export class StateItems {
     try {
       return checkpoint?.reader.get(name);
     } catch (error) {
-      throw this.reportDamage(error);
+      throw this.reportCorruption(error);
     }
   }
 
@@ -326,7 +326,7 @@ export class StateItems {
 }
 
 /** The live items, or a frozen view of them. */
-export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 'reportDamage'>;
+export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 'reportCorruption'>;
 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
 export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
@@ -375,16 +375,16 @@ export function* hasItem(items: ItemReader, prefix: string): Sliced<boolean> {
  * Reports whether the error signals corrupt data on disk. It checks the name instead of using
  * `instanceof StorageError`, because each bundle has its own copy of that class.
  */
-export function isDamage(error: unknown): error is Error {
+export function isCorruption(error: unknown): error is Error {
   return error instanceof Error && error.name === 'StorageError';
 }
 
 /** Calls `read`, and returns null if it hits corrupt data. In that case the node has already been stopped. */
-export function unlessDamaged<R>(read: () => R): R | null {
+export function unlessCorrupt<R>(read: () => R): R | null {
   try {
     return read();
   } catch (error) {
-    if (isDamage(error)) return null;
+    if (isCorruption(error)) return null;
     throw error;
   }
 }

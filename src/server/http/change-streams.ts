@@ -13,7 +13,7 @@ import {
   tap,
 } from 'rxjs';
 import type { ChangeSink } from '../../actors/actor-service.ts';
-import { unlessDamaged } from '../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
 import { ChangeHistory, type RecordedChange } from '../../stores/raft/change-history.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
@@ -206,7 +206,7 @@ class ChangeStream {
   start(): void {
     this.#response.on('drain', () => {
       this.#isBehind = false;
-      unlessDamaged(() => this.#catchUp());
+      unlessCorrupt(() => this.#catchUp());
     });
     this.#isBehind = !this.#response.progress(this.#index);
     if (!this.#isBehind) this.#catchUp();

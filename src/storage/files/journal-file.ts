@@ -50,7 +50,7 @@ type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 /**
  * Puts the journal of a directory in front of its database. Closing the result closes both.
  * @param makeRoom called before a journal grows by so many bytes
- * @throws StorageError when a batch is damaged or missing, or a write fails
+ * @throws StorageError when a batch is corrupt or missing, or a write fails
  */
 export async function openJournal(
   directory: string,
@@ -74,7 +74,7 @@ export async function openJournal(
   });
 }
 
-/** The same data for reading only. @throws StorageError when a batch is damaged or missing */
+/** The same data for reading only. @throws StorageError when a batch is corrupt or missing */
 export function viewJournal(directory: string, inner: Engine<Uint8Array>): Engine<Uint8Array> {
   return JournaledEngine.view(new DirectoryJournal(directory), inner);
 }

@@ -53,7 +53,7 @@ export class LmdbEngine implements Engine<Bytes> {
   /**
    * Opens the database in a directory, or creates it.
    *
-   * @throws StorageError when the file is damaged or cannot be used
+   * @throws StorageError when the file is corrupt or cannot be used
    */
   static async open(directory: string, { isReadOnly = false } = {}): Promise<LmdbEngine> {
     const file = join(directory, 'data.mdb');
@@ -69,7 +69,7 @@ export class LmdbEngine implements Engine<Bytes> {
       const { kind, text } = failureOf(error as NativeError);
       const [fault, advice] = text.split('; ') as [string, string];
       throw new StorageError(
-        kind === 'full' ? 'unusable' : 'damaged',
+        kind === 'full' ? 'unusable' : 'corrupt',
         `${file} cannot be opened (${fault})`,
         advice,
       );
@@ -102,7 +102,7 @@ export class LmdbEngine implements Engine<Bytes> {
     this.#inTurn(() => this.#writeWithRetry(batch)).then(
       () => done(null),
       (error: CommitError) => {
-        if (error instanceof StorageError) return done({ kind: 'damaged', text: error.message });
+        if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
           const { kind, text } = failureOf(wasCutShort(reason, this.#file) ? NO_ROOM : reason);
@@ -198,7 +198,7 @@ export class LmdbEngine implements Engine<Bytes> {
 
   async #replaceByCopy(folder: string): Promise<void> {
     const old = this.#db;
-    // The copy has new pointers, even where the original has a damaged one.
+    // The copy has new pointers, even where the original has a corrupt one.
     checkLmdbFile(this.#file, 0);
     // The copy is opened before it gets its name, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);

@@ -28,7 +28,7 @@ export type Commit = {
   readonly free: Tree;
 };
 
-/** Reads the file of an LMDB database without LMDB. Each method throws `StorageError` for damage that it finds. */
+/** Reads the file of an LMDB database without LMDB. Each method throws `StorageError` for corruption that it finds. */
 export class LmdbFile {
   readonly #path: string;
   #fd: number;
@@ -74,15 +74,15 @@ export class LmdbFile {
 
   requirePage(number: number): void {
     if (number < 0 || number >= this.pages)
-      throw this.damaged(`is truncated: it has ${this.pages} pages, and refers to page ${number}`);
+      throw this.corrupt(`is truncated: it has ${this.pages} pages, and refers to page ${number}`);
   }
 
   badPage(number: number): StorageError {
-    return this.damaged(`is damaged: page ${number} is invalid`);
+    return this.corrupt(`is corrupt: page ${number} is invalid`);
   }
 
-  damaged(what: string): StorageError {
-    return new StorageError('damaged', `${this.#path} ${what}`, RESTORE);
+  corrupt(what: string): StorageError {
+    return new StorageError('corrupt', `${this.#path} ${what}`, RESTORE);
   }
 
   close(): void {
@@ -112,7 +112,7 @@ export class LmdbFile {
       return readSync(this.#fd, bytes, 0, bytes.length, position) === bytes.length;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error;
-      throw this.damaged(`is damaged: the drive cannot read byte ${position}`);
+      throw this.corrupt(`is corrupt: the drive cannot read byte ${position}`);
     }
   }
 
@@ -132,7 +132,7 @@ export class LmdbFile {
     // LMDB finds a commit by the parity of its number.
     const isInPlace = transaction === 0 || transaction % 2 === Math.sign(position);
     if (!isMeta || !isSize || !hasTrees || !isInPlace)
-      throw this.damaged(`is not an LMDB database, or its header at byte ${position} is damaged`);
+      throw this.corrupt(`is not an LMDB database, or its header at byte ${position} is corrupt`);
     this.pageBytes = pageBytes;
     return { transaction, lastPage: readNumber64(meta, META.lastPage), main, free };
   }
@@ -147,11 +147,11 @@ function readTree(bytes: Buffer): Tree {
 }
 
 /**
- * Checks the pointers between the pages of a database, before LMDB follows them. A damaged one leads out of the file,
+ * Checks the pointers between the pages of a database, before LMDB follows them. A corrupt one leads out of the file,
  * to a page that has another parent, or to an unused page, which may be an intact older version of the right one.
  *
  * @param wholeBytes the leaves of a larger file are not read, so that the start does not grow with the data
- * @throws StorageError when the file is damaged or not an LMDB database. A missing or empty file is accepted.
+ * @throws StorageError when the file is corrupt or not an LMDB database. A missing or empty file is accepted.
  */
 export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): void {
   const fileBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
@@ -160,12 +160,12 @@ export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): voi
   try {
     const { previous, latest } = file.readCommits();
     const written = new PointerCheck(file, latest).run(fileBytes <= wholeBytes);
-    // The latest commit may have followed a damaged pointer of the previous one.
+    // The latest commit may have followed a corrupt pointer of the previous one.
     const writtenBefore = new PointerCheck(file, previous).run(false);
     // A compacted copy begins with the empty commit 0, and continues the numbers of its original.
     const isNext = previous.transaction === 0 || latest.transaction === previous.transaction + 1;
     if (writtenBefore > written || !isNext)
-      throw file.damaged('is damaged: its two latest commits are out of order');
+      throw file.corrupt('is corrupt: its two latest commits are out of order');
   } finally {
     file.close();
   }
@@ -196,7 +196,7 @@ class PointerCheck {
     };
     this.#visit(main.root, main.height, withLeaves ? countRecord : null);
     if (withLeaves && records !== main.count)
-      throw this.#file.damaged(`is damaged: it has ${records} of ${main.count} records`);
+      throw this.#file.corrupt(`is corrupt: it has ${records} of ${main.count} records`);
     return this.#written;
   }
 

@@ -1,5 +1,5 @@
 import type { Key } from '../engine.ts';
-import { damaged } from '../storage-error.ts';
+import { corrupt } from '../storage-error.ts';
 
 /** The layout of LMDB's pages: mdb.c of lmdb-js 3.5 (MDB_page_header, MDB_node, MDB_ovpage), on 64-bit machines. */
 
@@ -78,7 +78,7 @@ export class Page {
     return first + total === bytes.length;
   }
 
-  /** @throws StorageError if a key is damaged, or a pointer leads to another node than its own */
+  /** @throws StorageError if a key is corrupt, or a pointer leads to another node than its own */
   verifyKeys(): void {
     const { bytes } = this;
     const first = this.isLeaf ? 0 : 1;
@@ -89,9 +89,9 @@ export class Page {
         end === this.#dataOf(node)
           ? BARE_KEYS.has(this.keyAt(index))
           : bytes.readInt32BE(end + 1) === hashBytes(bytes, node + NODE.key, end);
-      if (!isIntact) throw damaged(`the key ${this.#quoteKey(index)} of the database is damaged`);
+      if (!isIntact) throw corrupt(`the key ${this.#quoteKey(index)} of the database is corrupt`);
       if (index > first && !this.#precedes(this.#nodeAt(index - 1), node))
-        throw damaged(`the index of the database is damaged near ${this.#quoteKey(index)}`);
+        throw corrupt(`the index of the database is corrupt near ${this.#quoteKey(index)}`);
     }
   }
 

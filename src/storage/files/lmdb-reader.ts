@@ -13,7 +13,7 @@ type StoredRecord = readonly [key: Key, value: Buffer];
 
 /**
  * Searches an LMDB database in verified copies of its pages (decision 0017). LMDB's own cursors trust each page, and
- * would skip the records that a damaged one hides. Each method throws `StorageError` for a damaged page.
+ * would skip the records that a corrupt one hides. Each method throws `StorageError` for a corrupt page.
  */
 export class LmdbReader {
   readonly #file: LmdbFile;
@@ -40,11 +40,11 @@ export class LmdbReader {
   /** Moves on to the commit that LMDB has just made. Call it after each one, and make no further one if it throws. */
   followCommit(): void {
     const { previous, latest } = this.#file.readCommits();
-    // A removal may have missed its record in a damaged page. An intact copy of that page would go on showing it.
+    // A removal may have missed its record in a corrupt page. An intact copy of that page would go on showing it.
     this.#cache.clear();
     if (isDeepStrictEqual(latest, this.#commit)) return;
     if (!isDeepStrictEqual(previous, this.#commit))
-      throw this.#file.damaged('is damaged: its header has changed');
+      throw this.#file.corrupt('is corrupt: its header has changed');
     this.#verifyChange(previous.main, latest.main);
     this.#commit = latest;
   }
@@ -123,7 +123,7 @@ export class LmdbReader {
   }
 
   /**
-   * Verifies the pages that a commit has replaced, and its new branches. When LMDB splits or merges a damaged page, the
+   * Verifies the pages that a commit has replaced, and its new branches. When LMDB splits or merges a corrupt page, the
    * results are well-formed and lack the hidden records. Only the original shows the loss.
    */
   #verifyChange(before: Tree, after: Tree): void {

@@ -34,8 +34,8 @@ export class DatabaseFailure extends Error {
   }
 }
 
-/** Reports whether a statement has found damaged data, such as a step with a wrong checksum. A retry cannot succeed. */
-export function isDamage(error: unknown): error is DatabaseFailure {
+/** Reports whether a statement has found corrupt data, such as a step with a wrong checksum. A retry cannot succeed. */
+export function isCorruption(error: unknown): error is DatabaseFailure {
   return error instanceof DatabaseFailure && error.code === 'XX001';
 }
 

@@ -24,7 +24,7 @@ import type { Shown } from '../../actors/step/step.ts';
 import { afterThisTurn, wallMs } from '../../host/clock.ts';
 import { type HttpError, unavailable } from '../../wire/http-error.ts';
 import { timeField } from '../../wire/stored-actors.ts';
-import { type Database, DatabaseFailure, isDamage, type Query } from './database.ts';
+import { type Database, DatabaseFailure, isCorruption, type Query } from './database.ts';
 import {
   decodeGroup,
   decodeListed,
@@ -61,7 +61,7 @@ const earlier = (bytes: string, order: string) =>
 
 /** Rethrows a database error as an `HttpError` with status 503. Rethrows any other error unchanged. */
 export function asUnavailable(error: unknown): never {
-  if (isDamage(error)) throw unavailable(error.message);
+  if (isCorruption(error)) throw unavailable(error.message);
   throw error instanceof DatabaseFailure
     ? unavailable(`the database does not answer: ${error.message}`)
     : error;

@@ -6,7 +6,7 @@ import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { changesGone, HttpError, unavailable } from '../../wire/http-error.ts';
 import { isSameSummary } from '../../wire/stored-actors.ts';
-import { type Database, DatabaseFailure, isDamage } from './database.ts';
+import { type Database, DatabaseFailure, isCorruption } from './database.ts';
 import { asUnavailable, inBatches } from './reads.ts';
 import { fromText, partitionOf, toText } from './rows.ts';
 import { mayBeCut } from './schema.ts';
@@ -185,22 +185,22 @@ export class StepStreams {
       const key = `${stream.index} ${stream.skipsRepeats === true} ${stream.name}`;
       if (alike.get(key)?.push(stream) === undefined) alike.set(key, [stream]);
     }
-    if (alike.size > 0) await this.#readAroundDamage([...alike.values()] as [Stream, ...Stream[]][]);
+    if (alike.size > 0) await this.#readAroundCorruption([...alike.values()] as [Stream, ...Stream[]][]);
   }
 
-  /** One damaged step fails the query for all groups. Halving them finds the streams that need it, and ends only those. */
-  async #readAroundDamage(groups: readonly Group[]): Promise<void> {
+  /** One corrupt step fails the query for all groups. Halving them finds the streams that need it, and ends only those. */
+  async #readAroundCorruption(groups: readonly Group[]): Promise<void> {
     try {
       await this.#readGroups(groups);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isCorruption(error)) throw error;
       if (groups.length === 1) {
         for (const stream of groups.flat()) this.#fail(stream, unavailable(error.message));
         return;
       }
       const half = Math.floor(groups.length / 2);
-      await this.#readAroundDamage(groups.slice(0, half));
-      await this.#readAroundDamage(groups.slice(half));
+      await this.#readAroundCorruption(groups.slice(0, half));
+      await this.#readAroundCorruption(groups.slice(half));
     }
   }
 

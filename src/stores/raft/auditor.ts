@@ -1,7 +1,7 @@
 import { isQuorum } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import { hashState } from '../../replica/raft/state-hash.ts';
-import { type FrozenItems, unlessDamaged } from '../../replica/raft/state-items.ts';
+import { type FrozenItems, unlessCorrupt } from '../../replica/raft/state-items.ts';
 import type { Ports } from '../../runtime/ports.ts';
 
 /** The hash of a node's state at the log index of an `audit` entry. */
@@ -14,7 +14,7 @@ const REST_FACTOR = 10;
 const PAUSE_MS = 10;
 
 /**
- * Reads the whole state in the background, as it was at an `audit` entry. That finds damage in data that no client
+ * Reads the whole state in the background, as it was at an `audit` entry. That finds corruption in data that no client
  * reads, and gives a hash for the members to compare.
  */
 export class Auditor {
@@ -41,7 +41,7 @@ export class Auditor {
     const startMs = nowMs();
     const work = hashState(items);
     const readChunk = () => {
-      const step = unlessDamaged(() => work.next());
+      const step = unlessCorrupt(() => work.next());
       if (step?.done === false) return timers.set('audit', PAUSE_MS, readChunk);
       if (step !== null) this.latest = { index, hash: step.value };
       this.end();

@@ -2,7 +2,7 @@ import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/ope
 import type { Answer } from '../../actors/actor-service.ts';
 import { MAX_LEAD_MS } from '../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import { unlessDamaged } from '../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import type { Notice } from '../../wire/notice.ts';
 
@@ -50,7 +50,7 @@ export class LeaseTimer {
 
   /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
   update(): void {
-    unlessDamaged(() => {
+    unlessCorrupt(() => {
       const { state, raft } = this.#replica;
       const { leases } = state.keys;
       const { leader, term, settings } = raft.snapshot.context;
@@ -62,7 +62,7 @@ export class LeaseTimer {
       }
       if (this.#isTicking || leases.count === 0) return;
       this.#isTicking = true;
-      this.#ports.timers.set('leases', TICK_MS, () => unlessDamaged(() => this.#tick()));
+      this.#ports.timers.set('leases', TICK_MS, () => unlessCorrupt(() => this.#tick()));
     });
   }
 

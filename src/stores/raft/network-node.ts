@@ -13,7 +13,7 @@ import { HEAP_BYTES } from '../../host/heap.ts';
 import type { Line } from '../../host/lines.ts';
 import { timed } from '../../host/timed-disk.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
-import { unlessDamaged } from '../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type OpenedDisk, Streams } from '../../replica/replica.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../runtime/ports.ts';
@@ -311,7 +311,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
    */
   #estimateResult(op: ClientOperation): number {
     if (op.type !== 'txn' || this.failure !== null) return 0;
-    return unlessDamaged(() => this.keys.estimateResult(op)) ?? 0;
+    return unlessCorrupt(() => this.keys.estimateResult(op)) ?? 0;
   }
 
   /** Delivers a batch of messages from another node to the replica. */

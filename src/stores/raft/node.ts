@@ -14,7 +14,7 @@ import { SWEPT_CLIENTS } from '../../replica/raft/idempotency.ts';
 import { HISTORY_BYTES } from '../../replica/raft/keys/history.ts';
 import type { KeyStore } from '../../replica/raft/keys/key-store.ts';
 import { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import { type FrozenItems, unlessDamaged } from '../../replica/raft/state-items.ts';
+import { type FrozenItems, unlessCorrupt } from '../../replica/raft/state-items.ts';
 import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Ports } from '../../runtime/ports.ts';
@@ -160,7 +160,7 @@ export class ClusterNode implements NodeCore {
       observer,
       lacksSpace,
       reserveDeletion: (name: string, type: 'remove' | 'discard') =>
-        unlessDamaged(() => this.reserveDeletion(replica.state.tables.estimateDeletion(name, type))) ?? false,
+        unlessCorrupt(() => this.reserveDeletion(replica.state.tables.estimateDeletion(name, type))) ?? false,
       hasTrustedClock,
       wake: () => this.#endTurnSoon(),
     };
@@ -447,7 +447,7 @@ export class ClusterNode implements NodeCore {
     this.#ports.timers.set('idempotency', delayMs, () => {
       if (this.failure !== null) return;
       this.#expireRecords();
-      if (unlessDamaged(() => advance(check, SLICE_COST))?.done === false) this.#expireRecords(0, check);
+      if (unlessCorrupt(() => advance(check, SLICE_COST))?.done === false) this.#expireRecords(0, check);
     });
   }
 

@@ -12,7 +12,7 @@ export const bitFlip: Fault<null> = {
   parameter: null,
   needsSimulator: true,
   perSecond: 0.1,
-  damagesRecords: () => true,
+  corruptsRecords: () => true,
   drawn: { share: 0.25, as: ['@0.1', '@0.3'] },
   inject(cluster) {
     const node = cluster.draw();

@@ -41,7 +41,7 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   /**
    * Whether a disk may return a record that differs from what was written. Then nodes need checksums, which cost time.
    */
-  damagesRecords?(parameter: P): boolean;
+  corruptsRecords?(parameter: P): boolean;
   /** Nodes must keep their state on disk. */
   readonly needsDisk?: true;
   /** Only the simulator can do it. */
@@ -227,6 +227,6 @@ export type FaultyCluster = {
     readonly learners: readonly string[];
     readonly outside: readonly string[];
   } | null;
-  /** Asks some node for a change of members. @returns the node; null if too few undamaged nodes would remain */
+  /** Asks some node for a change of members. @returns the node; null if too few intact nodes would remain */
   changeMembers(change: MemberChange): string | null;
 };

@@ -11,7 +11,7 @@ export const ioError: Fault<'sync' | null> = {
   parameter: { words: { sync: 'the sync after the write fails' } },
   needsSimulator: true,
   perSecond: 0.1,
-  damagesRecords: () => true,
+  corruptsRecords: () => true,
   drawn: { share: 0.25, as: ['@0.1', '@0.3', ':sync@0.1', ':sync@0.3'] },
   inject({ draw, revive }, kind) {
     const node = draw();

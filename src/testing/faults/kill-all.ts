@@ -11,7 +11,7 @@ export const killAll: Fault<'torn' | null> = {
   needsDisk: true,
   perSecond: 0.1,
   isTraced: true,
-  damagesRecords: (how) => how === 'torn',
+  corruptsRecords: (how) => how === 'torn',
   drawn: { share: 0.2, as: ['@0.05', '@0.3', ':torn@0.3'] },
   inject(cluster, how) {
     const nodes = cluster.nodes.filter(({ isDown }) => !isDown);

@@ -13,7 +13,7 @@ export const kill: Fault<'leader' | 'sender' | 'torn' | null> = {
   needsDisk: true,
   perSecond: 0.2,
   isTraced: true,
-  damagesRecords: (how) => how === 'torn',
+  corruptsRecords: (how) => how === 'torn',
   drawn: { share: 0.5, as: ['@0.1', '@0.5', ':leader@0.3', ':torn@0.5'] },
   inject(cluster, how) {
     const node = how === 'sender' ? cluster.drawSender?.() : cluster.draw(how === 'leader');

@@ -21,7 +21,7 @@ import type { Schedule } from './schedule.ts';
 export type ClusterWatcher = HostWatcher & {
   /** Called before a machine crashes and loses its memory, and after an unusable disk has ended its node. */
   onCrash?(host: SimulatedHost): void;
-  /** Called when a node stays down because its disk is damaged. */
+  /** Called when a node stays down because its disk is corrupt. */
   onLoss?(host: SimulatedHost): void;
   /** @see FaultyCluster.mayMaintain */
   mayMaintain?(): boolean;
@@ -106,7 +106,7 @@ export class Cluster {
     this.#syncMs = syncMs;
   }
 
-  /** Ends all faults, and starts every node whose disk is not damaged. */
+  /** Ends all faults, and starts every node whose disk is not corrupt. */
   heal(): void {
     this.#options.network.calm();
     this.#syncMs = 0;
@@ -148,7 +148,7 @@ export class Cluster {
   #create(name: string, cluster: readonly string[], joins: boolean): SimulatedHost {
     const { schedule, prng, network, options, store, watcher } = this.#options;
     const { workload, rywWaitMs, checkpointEntries, trailingEntries } = options;
-    const isChecked = someFault(options.nemesis, (fault, parameter) => fault.damagesRecords?.(parameter));
+    const isChecked = someFault(options.nemesis, (fault, parameter) => fault.corruptsRecords?.(parameter));
     const isSmall = someFault(options.nemesis, ({ needsSmallMessages }) => needsSmallMessages);
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
       schedule,
@@ -220,10 +220,10 @@ export class Cluster {
     // The rest of the text is advice for an operator.
     const cause = text.split(/[:;]/, 1)[0];
     tracer?.fault({ fault: 'crash', nodes: [name], text: `${name} does not run: ${cause}` });
-    if (refused !== 'damaged') return;
+    if (refused !== 'corrupt') return;
     invariant(
-      this.memberships.damaged.has(name),
-      'a disk that nothing has damaged lets its node start',
+      this.memberships.corrupt.has(name),
+      'a disk that nothing has corrupted lets its node start',
       () => ({
         name,
         text,
@@ -251,9 +251,9 @@ export class Cluster {
       request: (kind, { name }) => this.#options.request(kind, name),
       revive: (node) => this.#revive(hostOf(node)),
       mayLose: ({ name }) => {
-        const { damaged } = this.memberships;
-        if (damaged.has(name) || !this.memberships.canLose(name, schedule.nowMs)) return false;
-        damaged.add(name);
+        const { corrupt } = this.memberships;
+        if (corrupt.has(name) || !this.memberships.canLose(name, schedule.nowMs)) return false;
+        corrupt.add(name);
         return true;
       },
       mayMaintain: () => this.#options.watcher.mayMaintain?.() ?? false,

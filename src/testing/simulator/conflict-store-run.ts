@@ -26,7 +26,7 @@ const REPLICATION_CHECK_MS = 100;
 /**
  * Simulates one cluster of the conflict store in virtual time: clients and faults for a while, then recovery. At the
  * end all nodes must hold the same data, and every acknowledged write must be accounted for. A crash loses unsynced
- * writes. If the disk of a node is damaged, writes that only this node had are not checked. If an operator replaces a
+ * writes. If the disk of a node is corrupt, writes that only this node had are not checked. If an operator replaces a
  * disk, the same holds for writes that have never been on all disks.
  */
 export function simulateConflictStore(
@@ -123,12 +123,12 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
     const write = { id: value as number, key: key as number, node, ts: outcome.ts ?? null, vc };
     this.#acknowledged.push(write);
     this.#unreplicated.add(write);
-    // The disk of the node may have been damaged or replaced while the reply was on its way.
-    const isDamaged = this.cluster.refused.includes(node) && !this.#isKnown(write);
-    if (isDamaged || startedMs <= this.#replacedMs) this.#forget([write]);
+    // The disk of the node may have been corrupted or replaced while the reply was on its way.
+    const isCorrupt = this.cluster.refused.includes(node) && !this.#isKnown(write);
+    if (isCorrupt || startedMs <= this.#replacedMs) this.#forget([write]);
   }
 
-  /** Called when a disk is damaged. Writes that no running node knows are lost with it. */
+  /** Called when a disk is corrupt. Writes that no running node knows are lost with it. */
   onLoss(host: SimulatedHost): void {
     this.#forget(
       [...this.#unreplicated].filter((write) => write.node === host.name && !this.#isKnown(write)),
@@ -141,7 +141,7 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
       if (host.node?.storeReplica?.peers.some(({ synced }) => synced === 'filled'))
         this.#rolledBack.delete(host);
     }
-    if (hosts.length === 1 || memberships.damaged.size > 0 || this.#rolledBack.size > 0) return false;
+    if (hosts.length === 1 || memberships.corrupt.size > 0 || this.#rolledBack.size > 0) return false;
     if (!hosts.every(({ isRunning, node }) => isRunning && node?.storeReplica?.readiness.state === 'ready'))
       return false;
     this.#checkReplication();

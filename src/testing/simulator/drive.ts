@@ -11,10 +11,10 @@ import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
 
 /** What a node has restored at its start, or why it cannot start. */
 export type Opening = { readonly disk: Disk; readonly restored: Restored } | Refusal;
-/** Why a node cannot start: an error of the storage code, such as `damaged`, or a failure of the drive. */
+/** Why a node cannot start: an error of the storage code, such as `corrupt`, or a failure of the drive. */
 export type Refusal = { readonly refused: StorageError['kind'] | DiskFailure['kind']; readonly text: string };
 
-/** How records are stored, and how damage changes the value of one. */
+/** How records are stored, and how corruption changes the value of one. */
 export type Records<V> = {
   readonly codec: Codec<V>;
   /** The value after only a part of it was written. */
@@ -36,13 +36,13 @@ export const CHECKED: Records<Uint8Array> = {
   },
   flipped(value, prng) {
     const bit = prng.below(value.length * 8);
-    const damaged = value.slice();
-    damaged[bit >>> 3] = (damaged[bit >>> 3] as number) ^ (1 << (bit & 7));
-    return damaged;
+    const corrupt = value.slice();
+    corrupt[bit >>> 3] = (corrupt[bit >>> 3] as number) ^ (1 << (bit & 7));
+    return corrupt;
   },
 };
 
-/** Plain values in memory, which cannot be damaged. They are faster. */
+/** Plain values in memory, which cannot be corrupt. They are faster. */
 export const PLAIN: Records<never> = {
   codec: new PlainRecords() as Codec<never>,
   torn() {
@@ -132,7 +132,7 @@ export class SimulatedDrive<V> {
     );
   }
 
-  /** Provides the storage engine for one start of the node. @throws StorageError if its data is damaged */
+  /** Provides the storage engine for one start of the node. @throws StorageError if its data is corrupt */
   protected mount(mounted: (engine: Engine<V> | DiskFailure) => void): void {
     mounted(this.untilCrash());
   }

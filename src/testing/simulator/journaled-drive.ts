@@ -12,7 +12,7 @@ type Timing = [later: (run: () => void) => void, onCommit: (number: number) => b
 /** Which drive a machine has. */
 export type DriveOptions = {
   readonly prng: Prng;
-  /** Whether records have checksums and can be damaged. Behind a journal they always have. */
+  /** Whether records have checksums and can be corrupt. Behind a journal they always have. */
   readonly isChecked?: boolean;
   /** The size at which a journal is moved to the database; 0 or absent for no journal. */
   readonly journalBytes?: number;

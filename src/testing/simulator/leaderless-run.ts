@@ -33,7 +33,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
     this.#availability.update();
   }
 
-  /** The machines without damaged disks: all of them run after the end of the faults. */
+  /** The machines without corrupt disks: all of them run after the end of the faults. */
   protected get survivors(): readonly SimulatedHost[] {
     return this.cluster.hosts.filter(({ isDown }) => !isDown);
   }
@@ -53,7 +53,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
    */
   protected *awaitAgreement(): Phase {
     let untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
-    // A late message of a node with a damaged disk may have the only copy of a write.
+    // A late message of a node with a corrupt disk may have the only copy of a write.
     const isSilent = ({ name, isDown }: SimulatedHost) =>
       !isDown || this.network.arrivedMs(name) + PROBE_MS <= this.schedule.nowMs;
     const agree = () =>

@@ -9,7 +9,7 @@ import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 const REQUEST_LIFETIME_MS = 5000;
 
 /**
- * Knows which memberships may take effect, and which disks are damaged, so that faults never destroy a majority for
+ * Knows which memberships may take effect, and which disks are corrupt, so that faults never destroy a majority for
  * good. A membership may take effect if it is in the log of any node, running or down, or if it was requested and the
  * request is not answered yet.
  */
@@ -17,8 +17,8 @@ export class MembershipTracker {
   readonly #known = new Map<string, readonly MembershipAt[]>();
   #latest: readonly Membership[] | null = null;
   #asked: { readonly membership: Membership; readonly untilMs: number }[] = [];
-  /** Nodes whose disks are damaged, or may be, so that their promises may be lost. */
-  readonly damaged = new Set<string>();
+  /** Nodes whose disks are corrupt, or may be, so that their promises may be lost. */
+  readonly corrupt = new Set<string>();
 
   /**
    * Records the memberships in the log of a node. A crash does not remove them.
@@ -45,9 +45,9 @@ export class MembershipTracker {
     this.#asked.push({ membership, untilMs: nowMs + REQUEST_LIFETIME_MS });
   }
 
-  /** Whether every membership that may take effect still has a majority if this node's disk is damaged, too. */
+  /** Whether every membership that may take effect still has a majority if this node's disk is corrupt, too. */
   canLose(node: string, nowMs: number): boolean {
-    const lost = new Set([...this.damaged, node]);
+    const lost = new Set([...this.corrupt, node]);
     this.#asked = this.#asked.filter(({ untilMs }) => untilMs > nowMs);
     const known = [...this.#known.values()].flat();
     const all = [...known, ...this.#asked].map(({ membership }) => membership);
@@ -62,9 +62,9 @@ export class MembershipTracker {
     return this.latest.every(({ voters, outgoing }) => isNeeded(voters) && isNeeded(outgoing));
   }
 
-  /** Whether this membership has a majority without the damaged nodes. */
+  /** Whether this membership has a majority without the corrupt nodes. */
   canBecome(membership: Membership): boolean {
-    return survives(membership, this.damaged);
+    return survives(membership, this.corrupt);
   }
 }
 

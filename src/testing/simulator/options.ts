@@ -199,7 +199,7 @@ export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
 export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
   const faults = FAULTS.filter(({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore);
   if (hasLog(workload)) return faults.filter(({ needsActors }) => hasActors || !needsActors);
-  // A damaged disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.
+  // A corrupt disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.
   return faults.filter(
     ({ name, needsLog }) => needsLog !== true && (workload === 'lww-kv' || name !== 'bit-flip'),
   );
@@ -247,7 +247,7 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
     mode: prng.pick(['vv', 'vv', 'lww']),
     gossipIntervalMs: prng.pick([500, 200, 100]),
     tombstoneGraceMs: prng.pick([0, 100, 1000, 3_600_000]),
-    // A drive without a journal is faster, and leaves more kinds of damage.
+    // A drive without a journal is faster, and leaves more kinds of corruption.
     journalBytes: seed % 10 === 5 ? prng.pick([4096, 16_384, 262_144]) : 0,
     nemesis,
     crashAt: null,

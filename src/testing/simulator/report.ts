@@ -35,10 +35,10 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
   const { messagesPerOperation } = verdict;
   const cost =
     messagesPerOperation === undefined ? '' : ` (${messagesPerOperation.toFixed(1)} per operation)`;
-  const damaged =
+  const corrupt =
     stats.refused.length === 0
       ? ''
-      : `; ${stats.refused.join(' and ')} stayed down because its disk was damaged`;
+      : `; ${stats.refused.join(' and ')} stayed down because its disk was corrupt`;
   return formatPairs([
     ['faults', faults.map(([name, count]) => `${name} ${count}`).join(', ') || 'none'],
     [
@@ -54,7 +54,7 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
     // The number includes the first start of each node.
     [
       'disks',
-      `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${damaged}`,
+      `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${corrupt}`,
     ],
     ...(stats.invariantChecks === 0
       ? []

@@ -212,10 +212,10 @@ it('a history takes a fraction of its states, and keeps only the bases that its 
   expect(short.namesIn('bases/')).toEqual(['bases/t/a/3']);
 });
 
-it('a state that is rebuilt from a wrong base is reported as damage', () => {
+it('a state that is rebuilt from a wrong base is reported as corruption', () => {
   const node = new Node();
   const reported: string[] = [];
-  node.items.onDamage = ({ text }) => reported.push(text);
+  node.items.onCorruption = ({ text }) => reported.push(text);
   growOrder(node, 2, 100);
   const [revision, base] = node.items.get<[number, string]>('bases/t/a/0') as [number, string];
   node.items.set('bases/t/a/0', [revision, base.replace('active', 'paused')]);

@@ -26,7 +26,7 @@ class CheckpointDisk implements Disk {
   readonly given: number[] = [];
   open = 0;
   failure: DiskFailure | null = null;
-  isDamaged = false;
+  isCorrupt = false;
 
   write(): void {
     throw new Error('the applied state writes only checkpoints');
@@ -52,7 +52,7 @@ class CheckpointDisk implements Disk {
   }
 
   openSnapshot(): SnapshotReader | null {
-    const { checkpoint_: checkpoint, state, isDamaged } = this;
+    const { checkpoint_: checkpoint, state, isCorrupt } = this;
     if (checkpoint === null) return null;
     this.open += 1;
     const all = [...state].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -63,8 +63,8 @@ class CheckpointDisk implements Disk {
       scan: (prefix, from) => all.filter(([key]) => key >= from && key.startsWith(prefix)),
       readAll: () => [all],
       read: (after, maxBytes) => {
-        if (isDamaged)
-          throw Object.assign(new Error('state record "x" is damaged'), { name: 'StorageError' });
+        if (isCorrupt)
+          throw Object.assign(new Error('state record "x" is corrupt'), { name: 'StorageError' });
         const rest = all.filter(([key]) => after === null || key > after);
         const items = rest.slice(0, Math.max(1, Math.floor(maxBytes / 100)));
         return { items, next: items.length < rest.length ? (items.at(-1)?.[0] ?? null) : null };
@@ -269,16 +269,16 @@ describe('the applied state', () => {
     expect(disk.open).toBe(2);
   });
 
-  it('reports damage and a failed disk, and no other errors', () => {
+  it('reports corruption and a failed disk, and no other errors', () => {
     const disk = new CheckpointDisk();
     const { state, told } = stateOn(disk);
     apply(state, 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 64 }]);
     state.checkpoint(at(1));
-    disk.isDamaged = true;
+    disk.isCorrupt = true;
     expect(state.chunk('n2', at(1), null, 1000)).toBe(null);
     disk.failure = { kind: 'full', text: 'no room is left' };
     state.checkpoint(at(1));
-    expect(told).toEqual([1, { kind: 'damaged', text: 'state record "x" is damaged' }, disk.failure]);
+    expect(told).toEqual([1, { kind: 'corrupt', text: 'state record "x" is corrupt' }, disk.failure]);
     expect(() => state.checkpoint(at(2))).toThrow('a checkpoint is what is applied');
   });
 });

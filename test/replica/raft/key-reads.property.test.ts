@@ -303,13 +303,13 @@ it('a watch gets the latest revision if the history frees its values between two
   const store = fill(20);
   const turns: (() => void)[] = [];
   const sink = { needsPrevious: true, isReady: () => true, send: vi.fn(), onCompacted: expect.unreachable };
-  store.items.onDamage = vi.fn();
+  store.items.onCorruption = vi.fn();
   store.write({ type: 'delete', range: ALL, returnsPrevious: false });
   store.keys.watches.backlogs.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 8);
   store.keys.watches.open(ALL, store.keys.revision - 1, sink).resume();
   store.compact('all');
   for (const turn of turns) turn();
-  expect(store.items.onDamage).not.toHaveBeenCalled();
+  expect(store.items.onCorruption).not.toHaveBeenCalled();
   expect(sink.send.mock.calls.flatMap(([changes]) => changes)).toHaveLength(20);
 });
 

@@ -132,13 +132,13 @@ it.each(Array.from({ length: SOAK ? 4 * MORE : 1 }, (_, seed) => seed))(
     while (node.disk.scrub(100) || node.engine.complete());
     node.checkpoint();
     while (node.engine.complete());
-    const { damage, superblock } = inspect(node.engine, codec);
-    expect([damage, superblock?.state.aborted]).toEqual([[], undefined]);
+    const { corruption, superblock } = inspect(node.engine, codec);
+    expect([corruption, superblock?.state.aborted]).toEqual([[], undefined]);
     expect([...node.engine.keys(allOf('S').from, allOf('S').to)]).toHaveLength(node.model.size);
   },
 );
 
-it('a damaged record is reported by a read and by the scrubber', () => {
+it('a corrupt record is reported by a read and by the scrubber', () => {
   const node = new Node();
   node.start();
   node.items.set('a', 1);
@@ -148,9 +148,9 @@ it('a damaged record is reported by a read and by the scrubber', () => {
   node.engine.records.set(key as string, (value as Uint8Array).with(6, 0));
   node.start();
   const reported: unknown[] = [];
-  node.items.onDamage = (failure) => reported.push(failure);
+  node.items.onCorruption = (failure) => reported.push(failure);
   expect(() => node.items.get('a')).toThrow('state item "a"');
-  expect([...reported, node.disk.scrub(10)]).toMatchObject([{ kind: 'damaged' }, { kind: 'damaged' }]);
+  expect([...reported, node.disk.scrub(10)]).toMatchObject([{ kind: 'corrupt' }, { kind: 'corrupt' }]);
 });
 
 it('leave their garbage while the engine is behind, and remove it afterwards without a further write', () => {

@@ -87,7 +87,7 @@ it('stores and finds keys of the greatest length', async () => {
   await engine.close();
 });
 
-it('reads what a map holds while the tree grows and shrinks, and finds no damage (seed 5)', async () => {
+it('reads what a map holds while the tree grows and shrinks, and finds no corruption (seed 5)', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-tree-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'data.mdb');

@@ -50,7 +50,7 @@ function fault(bytes: Uint8Array, wholeBytes?: number): string | null {
     checkLmdbFile(file, wholeBytes);
     return null;
   } catch (error) {
-    if (error instanceof StorageError && error.kind === 'damaged') return error.fault;
+    if (error instanceof StorageError && error.kind === 'corrupt') return error.fault;
     throw error;
   }
 }
@@ -72,7 +72,7 @@ it('a commit that splits a page with a hidden record fails, and so does the next
   const engine = await LmdbEngine.open(root);
   writeFileSync(file, whole, { flag: 'r+' });
   const batch = Array.from({ length: 20 }, (_, i) => [`a${i}`, new Uint8Array(500)] as const);
-  expect(await new Promise((done) => engine.commit(batch, done))).toMatchObject({ kind: 'damaged' });
+  expect(await new Promise((done) => engine.commit(batch, done))).toMatchObject({ kind: 'corrupt' });
   await engine.close();
   await expect(LmdbEngine.open(root)).rejects.toThrow('is invalid');
 });
@@ -106,9 +106,9 @@ describe('the check of a database file', () => {
     const whole = await fill();
     const seen = { told: 0, free: 0 };
     for (let page = 0; page < whole.length / 4096; page += 3) {
-      const damaged = Buffer.from(whole);
-      damaged.fill(0x5a, page * 4096, page * 4096 + 24);
-      seen[fault(damaged) === null ? 'free' : 'told'] += 1;
+      const corrupt = Buffer.from(whole);
+      corrupt.fill(0x5a, page * 4096, page * 4096 + 24);
+      seen[fault(corrupt) === null ? 'free' : 'told'] += 1;
     }
     expect(seen.told).toBeGreaterThan(10);
     expect(seen.free).toBeGreaterThan(1);

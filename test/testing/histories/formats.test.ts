@@ -86,7 +86,7 @@ describe('the layout of a file does not matter:', () => {
   });
 
   it(
-    'a damaged text gives events or an error with a line, however it is cut',
+    'a corrupt text gives events or an error with a line, however it is cut',
     () => {
       const outcomeOf = (chunks: readonly string[]) => {
         try {
@@ -97,17 +97,17 @@ describe('the layout of a file does not matter:', () => {
           return (error as Error).message;
         }
       };
-      const damage = fc.string({ unit: fc.constantFrom(...'{}[]()"\\;#_:N1a \n'), maxLength: 3 });
+      const corruption = fc.string({ unit: fc.constantFrom(...'{}[]()"\\;#_:N1a \n'), maxLength: 3 });
       fc.assert(
         fc.property(
           fc.constantFrom(...texts),
           fc.nat(150),
           fc.nat(2),
-          damage,
+          corruption,
           fc.nat(150),
           (text, at, removed, added, cut) => {
-            const damaged = text.slice(0, at) + added + text.slice(at + removed);
-            expect(outcomeOf([damaged.slice(0, cut), damaged.slice(cut)])).toEqual(outcomeOf([damaged]));
+            const corrupt = text.slice(0, at) + added + text.slice(at + removed);
+            expect(outcomeOf([corrupt.slice(0, cut), corrupt.slice(cut)])).toEqual(outcomeOf([corrupt]));
           },
         ),
         { numRuns: SOAK ? 2000 * MORE : 500 },

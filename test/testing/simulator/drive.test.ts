@@ -142,7 +142,7 @@ describe('a simulated drive', () => {
   });
 });
 
-describe('damage to bytes', () => {
+describe('corruption of bytes', () => {
   const value = Uint8Array.from({ length: 40 }, (_, i) => i + 1);
 
   it('leaves the value itself alone, and flips exactly one bit of a copy', () => {

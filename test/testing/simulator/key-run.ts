@@ -13,7 +13,7 @@ import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { awaitTurn } from '../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
-import { unlessDamaged } from '../../../src/replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import type { Timers } from '../../../src/runtime/ports.ts';
 import { awaitReadable } from '../../../src/server/routes/raft-requests.ts';
@@ -144,7 +144,7 @@ export class KeyRun extends LogRun {
       if (this.#isActive && this.#random.chance(PAUSES.faultShare))
         this.schedule.after(0, () => this.#interrupt(host));
       timers.set(name, this.#isActive ? this.#random.between(1, PAUSES.maxMs) : delayMs, () => {
-        unlessDamaged(() => this.onCheckpoint(host));
+        unlessCorrupt(() => this.onCheckpoint(host));
         fire();
       });
     };
@@ -346,7 +346,7 @@ export class KeyRun extends LogRun {
     await awaitReadable({ id: node.id, status: () => node.status(), request, reaches }, seen);
     const work = node.keys.query(transaction);
     while (nodeOf(host) === node) {
-      const slice = unlessDamaged(() => advance(work, SLICE_COST));
+      const slice = unlessCorrupt(() => advance(work, SLICE_COST));
       if (slice?.value?.type === 'txn') return slice.value;
       if (slice === null || slice.done) break;
       await this.#sleep(maxPauseMs);
@@ -356,7 +356,7 @@ export class KeyRun extends LogRun {
 
   #readLocally(host: SimulatedHost, transaction: Transaction): TransactionResult | null {
     const node = nodeOf(host);
-    const result = node && unlessDamaged(() => runToEnd(node.keys.query(transaction)));
+    const result = node && unlessCorrupt(() => runToEnd(node.keys.query(transaction)));
     return result?.type === 'txn' ? result : null;
   }
 

@@ -5,17 +5,17 @@ import { MembershipTracker } from '../../../src/testing/simulator/membership-tra
 const at = (index: number, ...voters: string[]) => ({ index, membership: membershipOf(voters) });
 
 describe('the roster', () => {
-  it('lets as many disks be damaged as a cluster can do without', () => {
+  it('lets as many disks be corrupt as a cluster can do without', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);
     expect(memberships.canLose('n2', 0)).toBe(true);
-    memberships.damaged.add('n2');
+    memberships.corrupt.add('n2');
     expect(memberships.canLose('n3', 0)).toBe(true);
-    memberships.damaged.add('n3');
+    memberships.corrupt.add('n3');
     expect(memberships.canLose('n4', 0)).toBe(false);
   });
 
-  it('never lets the only node be damaged, nor one of two', () => {
+  it('never lets the only node be corrupt, nor one of two', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2')]);
     expect(memberships.canLose('n1', 0)).toBe(false);
@@ -45,7 +45,7 @@ describe('the roster', () => {
 
   it('needs both majorities of a joint membership', () => {
     const memberships = new MembershipTracker();
-    memberships.damaged.add('n3');
+    memberships.corrupt.add('n3');
     const joint = { voters: ['n1', 'n2', 'n4'], outgoing: ['n2', 'n3'], learners: [] };
     expect(memberships.canBecome(joint)).toBe(false);
     expect(memberships.canBecome({ ...joint, outgoing: ['n1', 'n2', 'n3'] })).toBe(true);

@@ -87,8 +87,8 @@ export class DeletedBytes {
   #haltIfTooLarge(bytes: number): void {
     if (bytes <= HEAP_MARGIN * this.heapBytes) return;
     const advice = 'start it with the same --max-old-space-size as the other members';
-    throw this.#items.reportDamage(
-      new StorageError('damaged', 'a deletion does not fit in the heap of this node', advice),
+    throw this.#items.reportCorruption(
+      new StorageError('corrupt', 'a deletion does not fit in the heap of this node', advice),
     );
   }
 

@@ -9,7 +9,7 @@ import {
   type KeyValue,
 } from '../../../../machines/keys/values.ts';
 import { STILL_SORTING } from '../../../runtime/ports.ts';
-import { damaged } from '../../../storage/storage-error.ts';
+import { corrupt } from '../../../storage/storage-error.ts';
 import { estimateSize, type ItemReader, walk } from '../state-items.ts';
 
 /** How keys and their values are stored in the replicated state. */
@@ -60,7 +60,7 @@ export function decodeMetadata(key: Bytes, item: KeyItem): KeyValue {
   return decode(key, item, '', 'text');
 }
 
-/** Decodes a key with its value. @throws StorageError if that is damaged or missing */
+/** Decodes a key with its value. @throws StorageError if that is corrupt or missing */
 export function loadKey(items: ItemReader, key: Bytes, item: KeyItem): KeyValue {
   return decode(key, item, loadValue(items, item), item[5] ?? null);
 }
@@ -74,7 +74,8 @@ export function loadValue(items: ItemReader, item: KeyItem): Json {
   if (id === undefined) return item[1];
   // Bytes need no parsing, so they would gain little from the cache, and would push the keys out of it.
   const content = items[item[5] === null ? 'get' : 'peek']<ContentItem>(CONTENTS + id);
-  if (content === undefined) throw items.reportDamage(damaged(`state item "${CONTENTS}${id}" is missing`));
+  if (content === undefined)
+    throw items.reportCorruption(corrupt(`state item "${CONTENTS}${id}" is missing`));
   return content[1];
 }
 

@@ -1,7 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { type Bytes, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../util/sliced.ts';
-import { estimateSize, isDamage } from '../state-items.ts';
+import { estimateSize, isCorruption } from '../state-items.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
 import { RangeIndex } from './range-index.ts';
 
@@ -175,7 +175,7 @@ export class KeyWatches {
     watcher.state = 'catchingUp';
     this.backlogs.start(this.#catchUp(watcher), (error) => {
       // In both cases the node has stopped, which ends the streams of its watches.
-      if (!isDamage(error) && !this.backlogs.isStopped) throw error;
+      if (!isCorruption(error) && !this.backlogs.isStopped) throw error;
     });
   }
 

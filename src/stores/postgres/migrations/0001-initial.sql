@@ -493,7 +493,7 @@ begin
   end loop;
 end $$;
 
--- Returns the view of a step, or null if the step is trimmed or damaged.
+-- Returns the view of a step, or null if the step is trimmed or corrupt.
 create function intact_view(actor text, step_index bigint) returns text language plpgsql stable $settings as $$ begin
   return (select case when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end from steps s where s.name = actor and s.index = step_index);
@@ -700,7 +700,7 @@ begin
       else substr(source, (piece ->> 0)::int + 1, (piece ->> 1)::int - (piece ->> 0)::int) end, '' order by place)
     into built from json_array_elements(substr(delta, 9)::json) with ordinality p (piece, place);
   if left(encode(sha256(built), 'hex'), 8) is distinct from left(delta, 8) then
-    raise 'a step of a history is damaged: its rebuilt state has a wrong checksum' using errcode = 'XX001';
+    raise 'a step of a history is corrupt: its rebuilt state has a wrong checksum' using errcode = 'XX001';
   end if;
   return convert_from(built, 'UTF8');
 end $$;

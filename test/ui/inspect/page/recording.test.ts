@@ -73,7 +73,7 @@ describe('the page', () => {
     expect(worldToJson(recording.worldAt(1000))).toEqual(worldAt(1000));
   });
 
-  it('reads a trace with damaged lines, and rejects a file that is not a trace', () => {
+  it('reads a trace with corrupt lines, and rejects a file that is not a trace', () => {
     const recording = new Recording();
     readEmbedded(
       [HEADER, RECORDS[0], RECORDS[1]]

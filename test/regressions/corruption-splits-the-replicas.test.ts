@@ -1,6 +1,6 @@
 /**
  * A record that a node could no longer find gave a wrong 404, an incomplete backup, and replicas that differed for good.
- * No node noticed. `test/storage/files/damaged-directory.test.ts` has the flipped bit that first caused this.
+ * No node noticed. `test/storage/files/corrupt-directory.test.ts` has the flipped bit that first caused this.
  */
 import { afterEach, expect, it, vi } from 'vitest';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';

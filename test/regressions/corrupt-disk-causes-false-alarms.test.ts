@@ -18,7 +18,7 @@ const ORIGINAL: { readonly [seed: number]: Partial<SimulationOptions> } = {
  * Found by the simulator, after a flipped bit had stopped a node. It reported two failures that were none.
  *
  * Causes:
- * - "The applied index never goes back": the node found the damage while it ran, and later restarted from a checkpoint.
+ * - "The applied index never goes back": the node found the corruption while it ran, and later restarted from a checkpoint.
  *   The invariants were not told of this kind of crash, and compared the two incarnations.
  * - "Without writes no value changes": a late message of the stopped node had the only copy of a write. It arrived after
  *   the other nodes had agreed.
@@ -28,7 +28,7 @@ it.each([
   ['lww-kv', 100911255],
   ['lww-kv', 105709046],
   ...soakOnly(['lww-kv', 106906129] as const),
-] as const)('a run of %s with seed %i passes, although a damaged disk stops a node', (workload, seed) => {
+] as const)('a run of %s with seed %i passes, although a corrupt disk stops a node', (workload, seed) => {
   const { failure, stats } = createRun({ ...drawOptions(seed, workload), ...ORIGINAL[seed] }).run();
   expect(failure).toBeNull();
   expect(stats.refused).not.toEqual([]);

@@ -4,11 +4,11 @@ import { readAll, start } from '../support/disk-model.ts';
 
 /**
  * Found by the simulator (seed 7310108: 70% of crashes tear a write, and all nodes crash often). Three
- * crashes in a row damaged both copies of a superblock, and the node refused to start: "superblock 1 (both
- * copies) is damaged". No acknowledged write was damaged.
+ * crashes in a row corrupt both copies of a superblock, and the node refused to start: "superblock 1 (both
+ * copies) is corrupt". No acknowledged write was corrupt.
  *
  * Cause: a superblock has two copies, and the first was always written first. If the second copy was already
- * damaged, a crash during the write of the first left no intact copy. Now a damaged copy is written first.
+ * corrupt, a crash during the write of the first left no intact copy. Now a corrupt copy is written first.
  */
 it('a node starts with its durable state after crashes during the first batches of several starts', () => {
   const first = new CrashEngine();
@@ -21,7 +21,7 @@ it('a node starts with its durable state after crashes during the first batches 
   const seen = { starts: 0 };
   const crash = (engine: CrashEngine, timesLeft: number): void => {
     seen.starts += 1;
-    // Throws when it finds damage.
+    // Throws when it finds corruption.
     const { opened } = start(engine);
     if (timesLeft > 0) {
       const puts = engine.inFlight?.length ?? 0;

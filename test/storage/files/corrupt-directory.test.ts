@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { isDamage } from '../../../src/replica/raft/state-items.ts';
+import { isCorruption } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
@@ -51,7 +51,7 @@ async function live(
 }
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), 'actorum-damaged-'));
+  root = mkdtempSync(join(tmpdir(), 'actorum-corrupt-'));
   const directory = join(root, 'whole');
   await live(directory, async (disk) => {
     const entries = Array.from({ length: 200 }, (_, i) => ({
@@ -83,7 +83,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 /**
  * Reads as a node with a large state does: without a search at the start, and before any audit. Each read is checked by
  * itself, because a client may ask for nothing else.
- * @returns the log, and whether a read or the inspection has reported damage
+ * @returns the log, and whether a read or the inspection has reported corruption
  */
 async function readAll(directory: string, afterOpening = () => {}) {
   const inner = await LmdbEngine.open(directory);
@@ -102,8 +102,8 @@ async function readAll(directory: string, afterOpening = () => {}) {
         isReported(() => assert.deepEqual([...reader.scan(prefix, prefix)], ITEMS.slice(first, first + 10))),
       );
     }
-    const isDamaged = reports.includes(true) || inspect(engine, codec).damage.length > 0;
-    return { log: { superblock, entries }, isDamaged };
+    const isCorrupt = reports.includes(true) || inspect(engine, codec).corruption.length > 0;
+    return { log: { superblock, entries }, isCorrupt };
   } finally {
     await inner.close();
   }
@@ -114,7 +114,7 @@ function isReported(read: () => void): boolean {
     read();
     return false;
   } catch (error) {
-    if (isDamage(error)) return true;
+    if (isCorruption(error)) return true;
     throw error;
   }
 }
@@ -126,13 +126,13 @@ async function flip(byte: number, bit: number, isRunning = false): Promise<boole
   const file = join(root, 'whole', 'data.mdb');
   writeFileSync(file, isRunning ? whole : bytes);
   truncateSync(file, LARGE_BYTES);
-  const damage = () => writeFileSync(file, bytes, { flag: 'r+' });
+  const corrupt = () => writeFileSync(file, bytes, { flag: 'r+' });
   try {
-    const { log, isDamaged } = await readAll(join(root, 'whole'), damage);
+    const { log, isCorrupt } = await readAll(join(root, 'whole'), corrupt);
     assert.deepEqual(log, truth);
-    return isDamaged;
+    return isCorrupt;
   } catch (error) {
-    if (isDamage(error)) return true;
+    if (isCorruption(error)) return true;
     throw new Error(`bit ${bit} of byte ${byte} gives a wrong answer`, { cause: error });
   }
 }

@@ -12,8 +12,8 @@ import { hasPostgres } from '../support/postgres.ts';
 const LONG = 'long '.repeat(500);
 const KEY = { 'idempotency-key': 'second' };
 
-/** A worker whose actor `bad` has a damaged second step. */
-async function damagedWorker() {
+/** A worker whose actor `bad` has a corrupt second step. */
+async function corruptWorker() {
   const nodes = await workers(1, ACTORS);
   const send = (id: string, value: string, headers = {}) =>
     nodes.ask('POST', `/actors/register/${id}`, write(value), headers);
@@ -23,9 +23,9 @@ async function damagedWorker() {
   return { ...nodes, send, firstIndex: first.body.index, second };
 }
 
-describe.skipIf(!hasPostgres)('a damaged step on PostgreSQL', () => {
+describe.skipIf(!hasPostgres)('a corrupt step on PostgreSQL', () => {
   it('is answered like a trimmed one, when its event is repeated', async () => {
-    const { send, second } = await damagedWorker();
+    const { send, second } = await corruptWorker();
     await send('bad', `${LONG}3`);
     expect(await send('bad', `${LONG}2`, KEY)).toMatchObject({
       status: 200,
@@ -34,7 +34,7 @@ describe.skipIf(!hasPostgres)('a damaged step on PostgreSQL', () => {
   });
 
   it('ends only the streams that need it', async () => {
-    const { send, urls, firstIndex } = await damagedWorker();
+    const { send, urls, firstIndex } = await corruptWorker();
     await send('good', 'intact');
     const actors = [
       { type: 'register', id: 'bad', since: firstIndex },

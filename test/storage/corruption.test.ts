@@ -94,19 +94,19 @@ function outcome(records: readonly (readonly [Key, Uint8Array])[]): unknown {
 const records = [...filled().range('\x01', '\xff')].map(([key, value]) => [key, value] as const);
 const truth = outcome(records);
 
-/** Checks that damage is reported with the name of the record, or does not change the data. */
-function check(damaged: readonly (readonly [Key, Uint8Array])[], where: string): 'told' | 'harmless' {
-  const found = outcome(damaged);
+/** Checks that corruption is reported with the name of the record, or does not change the data. */
+function check(corrupt: readonly (readonly [Key, Uint8Array])[], where: string): 'told' | 'harmless' {
+  const found = outcome(corrupt);
   if (!(found instanceof StorageError)) {
     expect(found, where).toEqual(truth);
     return 'harmless';
   }
-  expect(found.kind, where).toBe('damaged');
+  expect(found.kind, where).toBe('corrupt');
   expect(found.message, where).toMatch(/superblock|log record|state item|store item|should have|unknown key/);
   return 'told';
 }
 
-describe('damage to the records of a disk', () => {
+describe('corruption of the records of a disk', () => {
   it('covers every kind of record', () => {
     const kinds = records.map(([key]) => key[0]);
     expect([...new Set(kinds)].sort()).toEqual(['B', 'I', 'L', 'S']);
@@ -123,12 +123,12 @@ describe('damage to the records of a disk', () => {
       for (let byte = 0; byte < value.length; byte += 1) {
         const flipped = value.slice();
         flipped[byte] = (flipped[byte] as number) ^ (1 << ((byte * 5) % 8));
-        const damaged = records.with(number, [key, flipped]);
-        seen[check(damaged, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
+        const corrupt = records.with(number, [key, flipped]);
+        seen[check(corrupt, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
       }
     }
     expect(seen.told).toBeGreaterThan(400);
-    // Damage is harmless in one of the two copies of a superblock, and in replaced records.
+    // Corruption is harmless in one of the two copies of a superblock, and in replaced records.
     expect(seen.harmless).toBeGreaterThan(400);
   });
 
@@ -177,21 +177,21 @@ describe('damage to the records of a disk', () => {
     }
   });
 
-  it('damage to both copies of the newest superblock stops the node, and the error says so', () => {
+  it('corruption of both copies of the newest superblock stops the node, and the error says so', () => {
     const [first] = records.filter(([key]) => key.startsWith('B0')).map(([key]) => key);
-    const damaged = records.map(([key, value]) =>
+    const corrupt = records.map(([key, value]) =>
       key.startsWith(first?.slice(0, 2) ?? '') ? ([key, value.slice(1)] as const) : ([key, value] as const),
     );
-    const found = outcome(damaged) as StorageError;
-    expect(found.message).toMatch(/^superblock 0 \(both copies\) is damaged; acknowledged data is lost/);
+    const found = outcome(corrupt) as StorageError;
+    expect(found.message).toMatch(/^superblock 0 \(both copies\) is corrupt; acknowledged data is lost/);
   });
 
-  it('the error names the damaged record of the log', () => {
+  it('the error names the corrupt record of the log', () => {
     const [number, [key, value]] = [...records.entries()].findLast(([, [name]]) => name.startsWith('L')) as [
       number,
       readonly [Key, Uint8Array],
     ];
     const found = outcome(records.with(number, [key, value.slice(0, 9)])) as StorageError;
-    expect(found.message).toMatch(/^log record 3 to 4 \(batch 4\) is damaged; /);
+    expect(found.message).toMatch(/^log record 3 to 4 \(batch 4\) is corrupt; /);
   });
 });

@@ -3,15 +3,15 @@ import { membershipOf } from '../../machines/raft/membership.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
-import { damaged } from '../../src/storage/storage-error.ts';
+import { corrupt } from '../../src/storage/storage-error.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { createReceiver } from '../../src/wire/receiver.ts';
 
 /**
  * Found by the simulator (seed 6, checkpoints after 5 entries, flipped bits). A node whose checkpoint is
- * damaged notices that before its raft actor starts, and takes no part in the cluster. But the code that reads
+ * corrupt notices that before its raft actor starts, and takes no part in the cluster. But the code that reads
  * its input first asks whether the node is alone in its cluster. This question ended the process with "the
- * actor raft has not been started", which hid the damage.
+ * actor raft has not been started", which hid the corruption.
  *
  * Cause: `isAlone` did not expect a node that fails before its actors start.
  */
@@ -21,7 +21,7 @@ it('a node that cannot read its checkpoint replies that it takes no part, and wh
     sync: (done) => done(null),
     checkpoint: () => {},
     openSnapshot: () => {
-      throw damaged('state item "key/1"');
+      throw corrupt('state item "key/1"');
     },
   };
   const base = { index: 7, term: 2 };
