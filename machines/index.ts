@@ -69,7 +69,7 @@ export const catalogue = [
         'quorum.timeout': 'loses its majority',
         'quorum.timeout [hasStalledDisk]': 'its disk stalls',
         'always [isEstablished]': 'committed',
-        'always [isEstablishedInChange]': 'change under way',
+        'always [isEstablishedInChange]': 'change in progress',
         'change.requested': 'members change',
         'always [isChangeComplete]': 'committed',
         'turn.ended [isRemoved]': 'is removed',

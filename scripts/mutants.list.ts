@@ -192,9 +192,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sim by default: a journal is cleared while its batches are moved',
     file: 'src/storage/journaled-engine.ts',
     search:
-      'const folded = () => {\n      this.#foldingBytes = 0;\n      this.#folding = null;\n      this.#prepare(full);',
+      'const flushed = () => {\n      this.#flushingBytes = 0;\n      this.#flushing = null;\n      this.#prepare(full);',
     replace:
-      'this.#files.clear(full, () => {});\n const folded = () => {\n this.#folding = null;\n this.#standby = full;',
+      'this.#files.clear(full, () => {});\n const flushed = () => {\n this.#flushing = null;\n this.#standby = full;',
     test: 'test/testing/simulator/journaled-drive.test.ts',
     title: 'keeps every acknowledged write',
   },

@@ -191,7 +191,7 @@ export class EtcdConnection {
     return this.#ask(this.#begin(), FLAG.endStream, message);
   }
 
-  /** Begins a streaming call. `ask` and `next` resolve with its next response, so only one may be under way. */
+  /** Begins a streaming call. `ask` and `next` resolve with its next response, so only one may be in flight. */
   open(onMessage?: (message: string) => void) {
     const stream = this.#begin();
     if (onMessage !== undefined) this.#listeners.set(stream, onMessage);

@@ -54,7 +54,7 @@ export const booking = setup({
   },
   guards: {
     hasAllSeats: ({ context }) => context.granted === context.seats.length,
-    // The answers to an earlier attempt may still be under way.
+    // The answers to an earlier attempt may still be in flight.
     isCurrent: ({ context, event }) => 'attempt' in event && event.attempt === context.attempt,
   },
   delays: { timeToConfirm: 10 * 60 * 1000 },
@@ -99,7 +99,7 @@ export default scenario({
     ),
     always(
       'a booking that fails holds no seat',
-      ({ ben, right }, underWay) => underWay.length > 0 || ben.matches('empty') === right.matches('free'),
+      ({ ben, right }, inFlight) => inFlight.length > 0 || ben.matches('empty') === right.matches('free'),
     ),
     sometimes(
       'Ben gets the seat that Ann gave up',

@@ -73,7 +73,7 @@ export type Progress = {
 
 /** A follower that has lost entries which it had acknowledged. */
 export type Recovery = {
-  /** The incarnation that said so; 0 while the leader only suspects it. */
+  /** The follower's incarnation that reported the loss; 0 while the leader only suspects a loss. */
   readonly incarnation: number;
   /** The follower counts again when it has this entry, and the others have committed it; 0 while suspected. */
   readonly since: number;
@@ -215,7 +215,7 @@ export type RaftContext = {
   /** As a candidate: the answers of the voters. Otherwise empty. */
   readonly votes: { readonly [node: string]: boolean };
   /** As a candidate in the first election: the incarnation of each recovering voter that has granted its pre-vote. */
-  readonly founders: { readonly [node: string]: number };
+  readonly bootstrapVoters: { readonly [node: string]: number };
   /** As a leader: its own copy of the log. Otherwise without meaning. */
   readonly ownLog: OwnLog;
   /** As a leader: what it knows of each follower. Otherwise empty. */
@@ -301,7 +301,7 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
     commitIndex: index,
     deferredIn: null,
     votes: {},
-    founders: {},
+    bootstrapVoters: {},
     ownLog: NOTHING_OWN,
     progress: {},
     reads: NO_READS,

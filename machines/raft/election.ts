@@ -25,7 +25,7 @@ function resetRole(context: RaftContext): Patch & Pick<RaftContext, 'electionTim
   return {
     electionTimeout: drawElectionTimeout(context, context.electionTimeout.random),
     votes: {},
-    founders: {},
+    bootstrapVoters: {},
     progress: {},
     reads: NO_READS,
     adminRequests: NO_ADMIN_REQUESTS,
@@ -111,7 +111,7 @@ export function startVote(context: RaftContext): Patch {
     votedFor: id,
     leader: null,
     votes: { [id]: true },
-    founders: context.founders,
+    bootstrapVoters: context.bootstrapVoters,
     snapshots: foundCluster(context),
   };
 }
@@ -142,7 +142,7 @@ export function recordAnswer(
   if (event.nonce !== withNonce(context, {}).nonce) return {};
   const votes = { ...context.votes, [event.from]: event.granted };
   if (event.type === 'vote.response' || event.recovering === undefined) return { votes };
-  return { votes, founders: { ...context.founders, [event.from]: event.recovering } };
+  return { votes, bootstrapVoters: { ...context.bootstrapVoters, [event.from]: event.recovering } };
 }
 
 /** Adds the incarnation of a candidate whose log is empty to its request. */
@@ -231,7 +231,7 @@ export function requestPreVotes(context: RaftContext): readonly RaftEffect[] {
 
 /** Asks for votes. In a leadership transfer, the followers do not defend the old leader. */
 export function requestVotes(context: RaftContext, { type }: RaftEvent): readonly RaftEffect[] {
-  const { term, log, founders } = context;
+  const { term, log, bootstrapVoters } = context;
   const message = withNonce(context, {
     type: 'vote.request',
     term,
@@ -240,8 +240,8 @@ export function requestVotes(context: RaftContext, { type }: RaftEvent): readonl
     transfer: type === 'campaign.request',
   } as const);
   return otherVoters(context).map((to) => {
-    if (!Object.hasOwn(founders, to)) return { type: 'send', to, message };
-    return { type: 'send', to, message: { ...message, readmits: founders[to] as number } };
+    if (!Object.hasOwn(bootstrapVoters, to)) return { type: 'send', to, message };
+    return { type: 'send', to, message: { ...message, readmits: bootstrapVoters[to] as number } };
   });
 }
 
@@ -256,8 +256,8 @@ export function answerVote(context: RaftContext, event: RaftEvent, granted: bool
   const answer = nonce === undefined ? { term, granted } : { term, granted, nonce };
   if (type === 'vote.request')
     return [{ type: 'send', to: from, message: { type: 'vote.response', ...answer } }];
-  const founder = granted && isRecovering(context) ? { recovering: snapshots.recovering } : {};
-  return [{ type: 'send', to: from, message: { type: 'prevote.response', ...answer, ...founder } }];
+  const recovery = granted && isRecovering(context) ? { recovering: snapshots.recovering } : {};
+  return [{ type: 'send', to: from, message: { type: 'prevote.response', ...answer, ...recovery } }];
 }
 
 /** The answers to messages of earlier terms. They contain the current term. */

@@ -205,7 +205,7 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
 
 type NodeAnswer =
   | { readonly nodes: readonly string[]; readonly unreachable: readonly string[] }
-  | { readonly founded: boolean }
+  | { readonly bootstrapped: boolean }
   | { readonly beforeBytes: number; readonly afterBytes: number };
 
 /** Carries out an action that concerns only the asked node. */
@@ -246,8 +246,8 @@ function describe(answer: NodeAnswer): string {
     return answer.nodes
       .map((name) => (answer.unreachable.includes(name) ? `${name}  member, unreachable` : `${name}  member`))
       .join('\n');
-  if ('founded' in answer)
-    return answer.founded ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
+  if ('bootstrapped' in answer)
+    return answer.bootstrapped ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
   return `Compacted the node's files from ${formatBytes(answer.beforeBytes)} to ${formatBytes(answer.afterBytes)}.`;
 }
 

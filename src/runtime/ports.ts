@@ -89,7 +89,7 @@ export type Disk = {
    */
   sync(done: (failure: DiskFailure | null) => void): void;
   /**
-   * Writes a checkpoint in the background. Writes and syncs do not wait for it. Only one checkpoint may be under way.
+   * Writes a checkpoint in the background. Writes and syncs do not wait for it. Only one checkpoint may be in progress.
    * @param changes the items that have changed since the last call
    * @param done called once, when this checkpoint or a later one is durable, or with the failure of the disk
    */

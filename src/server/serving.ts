@@ -104,7 +104,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, readJoinAccess(options), formatOption);
   const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
   const voters =
-    storage.identity?.cluster ?? (joins ? foundersWith(id, invitation) : listMemberNames(members, id));
+    storage.identity?.cluster ?? (joins ? initialMembersWith(id, invitation) : listMemberNames(members, id));
   if (options.isManualInit && isNew && voters.length === 1) {
     await storage.close();
     throw new UsageError(
@@ -171,7 +171,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     );
   }
   if (joinUrl === null && others.length === 0 && voters.length === 1)
-    await guardFounder(running, strangers, options, log);
+    await guardBootstrap(running, strangers, options, log);
   if (running.failure !== null) {
     log.error(running.failure);
     await stop();
@@ -454,7 +454,7 @@ function hasInitialMembers(node: NetworkNode): boolean {
  * So the node halts if it is contacted by a member of another cluster whose first node had this node's name. The guard
  * no longer applies once the membership of this node's cluster has changed.
  */
-async function guardFounder(
+async function guardBootstrap(
   node: NetworkNode,
   refused: Observable<Notice['stranger']>,
   { id, dataDir, isManualInit, formatOption }: ServeOptions,
@@ -484,7 +484,7 @@ async function guardFounder(
 }
 
 /** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
-function foundersWith(id: string, invitation: Invitation | null): readonly string[] {
+function initialMembersWith(id: string, invitation: Invitation | null): readonly string[] {
   const founders = invitation?.founders ?? [];
   return founders.length > 1 && founders.includes(id) ? founders : [];
 }

@@ -13,7 +13,7 @@ type Done = (failure: DiskFailure | null) => void;
 export type JournalFiles = {
   readonly paths: readonly [string, string];
   /** When a file has this many bytes, its batches are moved to the inner engine. */
-  readonly foldBytes: number;
+  readonly flushBytes: number;
   /** The memory up to which a compaction lets the batches of one file grow. */
   readonly maxMemoryBytes: number;
   /** The bytes of a file; null if it does not exist. */
@@ -27,7 +27,7 @@ export type JournalFiles = {
 };
 
 /** The batches are also moved to the inner engine when the memory has this many records. */
-const FOLD_RECORDS = 20_000;
+const FLUSH_RECORDS = 20_000;
 /** A batch waits for the inner engine when the journal has so many times the bytes or records that start a move. */
 const MAX_BACKLOG = 16;
 /** About the memory that a record takes during a restart, besides its key and its value. */
@@ -58,9 +58,9 @@ export class JournaledEngine implements Engine<Bytes> {
   #standby: string | null = null;
   #top = new Layer();
   /** The batches that are being moved to the inner engine. They are in the journal that is not in use. */
-  #folding: Layer | null = null;
+  #flushing: Layer | null = null;
   #topBytes = 0;
-  #foldingBytes = 0;
+  #flushingBytes = 0;
   /** The number of the last batch. */
   #number: number;
   #failure: DiskFailure | null = null;
@@ -82,7 +82,7 @@ export class JournaledEngine implements Engine<Bytes> {
     this.#number = number;
     this.#journal = files.paths[0];
     this.#reads = new Layered(() =>
-      [this.#top.records, this.#folding?.records ?? null, inner].filter((layer) => layer !== null),
+      [this.#top.records, this.#flushing?.records ?? null, inner].filter((layer) => layer !== null),
     );
   }
 
@@ -111,7 +111,7 @@ export class JournaledEngine implements Engine<Bytes> {
     };
     const clear = () => files.clear(files.paths[0], then(start));
     // Needed even without any batches: it makes the files of the inner engine durable before the first batch counts.
-    const move = () => fold(inner, layer, number, then(clear));
+    const move = () => flushLayer(inner, layer, number, then(clear));
     // Both journals must exist after the first commit to the inner engine. A missing one then means lost batches.
     if (inner.get(APPLIED_KEY) === null) files.create(then(move));
     else move();
@@ -127,11 +127,11 @@ export class JournaledEngine implements Engine<Bytes> {
 
   /** The size of the values that the inner engine has yet to take. */
   get journaledBytes(): number {
-    return this.#topBytes + this.#foldingBytes;
+    return this.#topBytes + this.#flushingBytes;
   }
 
   get isBehind(): boolean {
-    return this.#standby === null && this.#top.size >= FOLD_RECORDS / 2;
+    return this.#standby === null && this.#top.size >= FLUSH_RECORDS / 2;
   }
 
   get(key: Key): Bytes | null {
@@ -167,7 +167,7 @@ export class JournaledEngine implements Engine<Bytes> {
       this.#isAppending = false;
       this.#top.put(batch);
       for (const [, value] of batch) this.#topBytes += value?.length ?? 0;
-      this.#foldIfDue();
+      this.#flushIfDue();
       done(null);
     };
     this.#files.append(this.#journal, frame, this.#afterWrite(appended, done));
@@ -177,7 +177,7 @@ export class JournaledEngine implements Engine<Bytes> {
   flush(done: Done): void {
     if (this.#failure !== null) return done(this.#failure);
     this.#flushes.push(done);
-    this.#foldIfFlushed();
+    this.#flushIfRequested();
   }
 
   /** Calls back after the current commit and all work in the background. Later commits are ignored. */
@@ -201,14 +201,14 @@ export class JournaledEngine implements Engine<Bytes> {
     };
   }
 
-  /** The journals cannot change while a frame is being appended. Its end calls `#foldIfDue`. */
-  #foldIfFlushed(): void {
-    if (this.#flushes.length > 0 && !this.#isAppending && this.#onStopped === null) this.#foldIfDue();
+  /** The journals cannot change while a frame is being appended. Its end calls `#flushIfDue`. */
+  #flushIfRequested(): void {
+    if (this.#flushes.length > 0 && !this.#isAppending && this.#onStopped === null) this.#flushIfDue();
   }
 
   /** The size of the journal in use, where 1 is enough to move it to the inner engine. */
   get #backlog(): number {
-    return Math.max(this.#journalBytes / this.#files.foldBytes, this.#top.size / FOLD_RECORDS);
+    return Math.max(this.#journalBytes / this.#files.flushBytes, this.#top.size / FLUSH_RECORDS);
   }
 
   /**
@@ -223,36 +223,36 @@ export class JournaledEngine implements Engine<Bytes> {
     if (memoryShare >= 1) this.#toleratedBacklog = 0;
   }
 
-  #foldIfDue(): void {
+  #flushIfDue(): void {
     const isDue = this.#flushes.length > 0 || this.#backlog >= 1;
     if (!isDue || this.#standby === null) return;
     const full = this.#journal;
     this.#toleratedBacklog = Math.min(this.#toleratedBacklog, this.#backlog);
-    this.#folding = this.#top;
-    this.#foldingBytes = this.#topBytes;
+    this.#flushing = this.#top;
+    this.#flushingBytes = this.#topBytes;
     this.#top = new Layer();
     this.#topBytes = 0;
     this.#journal = this.#standby;
     this.#journalBytes = 0;
     this.#standby = null;
     const flushes = this.#flushes.splice(0);
-    const flushed: Done = (failure) => {
+    const notifyWaiters: Done = (failure) => {
       for (const done of flushes) done(failure);
     };
-    const folded = () => {
-      this.#foldingBytes = 0;
-      this.#folding = null;
+    const flushed = () => {
+      this.#flushingBytes = 0;
+      this.#flushing = null;
       this.#prepare(full);
-      flushed(null);
+      notifyWaiters(null);
     };
-    fold(this.#inner, this.#folding, this.#number, this.#afterWrite(folded, flushed));
+    flushLayer(this.#inner, this.#flushing, this.#number, this.#afterWrite(flushed, notifyWaiters));
   }
 
   /** Clears the journal that is used next. Until then, the current one grows. */
   #prepare(path: string): void {
     const cleared = () => {
       this.#standby = path;
-      this.#foldIfFlushed();
+      this.#flushIfRequested();
     };
     this.#files.clear(path, this.#afterWrite(cleared));
   }
@@ -306,12 +306,12 @@ function appliedNumber(inner: Engine<Bytes>): number {
 }
 
 /** The number comes last. After a crash before it, the journal still has all these batches. */
-function fold(inner: Engine<Bytes>, layer: Layer, number: number, done: Done, from: Key = ''): void {
+function flushLayer(inner: Engine<Bytes>, layer: Layer, number: number, done: Done, from: Key = ''): void {
   const puts = layer.puts(from, COMMIT_RECORDS + 1);
   const [next] = puts.splice(COMMIT_RECORDS)[0] ?? [];
   if (next === undefined)
     return inner.commit([...puts, [APPLIED_KEY, RECORDS.seal(APPLIED_KEY, number)]], done);
   inner.commit(puts, (failure) =>
-    failure === null ? fold(inner, layer, number, done, next) : done(failure),
+    failure === null ? flushLayer(inner, layer, number, done, next) : done(failure),
   );
 }

@@ -260,7 +260,7 @@ export class Table<V> {
   #count: number;
   #sum: number;
   /** The latest version of each item whose batch is not committed yet. The engine cannot find these. */
-  readonly #underway = new Map<string, Version>();
+  readonly #inFlight = new Map<string, Version>();
 
   /** What the previous writer of this table has changed. Items that change often are found here without a read. */
   readonly #earlier: ReadonlyMap<string, Version> | undefined;
@@ -275,7 +275,7 @@ export class Table<V> {
     { count, sum, aborted }: Tally & Pick<Validity, 'aborted'>,
     earlier: Table<V> | null = null,
   ) {
-    this.#earlier = earlier !== null && earlier.#name === name ? earlier.#underway : undefined;
+    this.#earlier = earlier !== null && earlier.#name === name ? earlier.#inFlight : undefined;
     this.#unscrubbed = aborted === undefined ? null : { batch: Number.POSITIVE_INFINITY, aborted };
     this.#engine = engine;
     this.#codec = codec;
@@ -296,7 +296,7 @@ export class Table<V> {
     const versions = versionsOf(this.#name, name);
     const before = isNew
       ? null
-      : (this.#underway.get(versions.from) ??
+      : (this.#inFlight.get(versions.from) ??
         this.#known(versions.from) ??
         this.#latest(versions.from, versions.to));
     if (before !== null && before.fingerprint !== null) this.#tally(-1, -before.fingerprint);
@@ -309,8 +309,8 @@ export class Table<V> {
     // Only a checkpoint marks items as new, and it changes each item once. Most new items never change again.
     if (!isNew) {
       // Moves the item to the end of the map, so that the map is ordered by batch.
-      this.#underway.delete(versions.from);
-      this.#underway.set(versions.from, { key, fingerprint });
+      this.#inFlight.delete(versions.from);
+      this.#inFlight.set(versions.from, { key, fingerprint });
     }
     const garbage = before === null || before.key === key ? [] : [...(before.older ?? []), before.key];
     // The older version must be removed first. Otherwise it would be found again after its removal record is gone.
@@ -329,9 +329,9 @@ export class Table<V> {
   /** Notes that the engine can now read all records up to this batch. */
   settled(batch: number): void {
     // The map is ordered by batch, so all further versions are later ones.
-    for (const [place, { key }] of this.#underway) {
+    for (const [place, { key }] of this.#inFlight) {
       if (batchOf(key) > batch) break;
-      this.#underway.delete(place);
+      this.#inFlight.delete(place);
     }
   }
 

@@ -48,7 +48,7 @@ export class Connection {
   /** The other end has received only a part of a message. */
   #isOtherReceiving = false;
   #reason: string | null = null;
-  /** The last line is under way, and nothing more is read. */
+  /** The last line is being sent, and nothing more is read. */
   #isEnding = false;
 
   constructor(socket: Socket, handlers: ConnectionHandlers) {

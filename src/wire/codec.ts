@@ -95,10 +95,10 @@ export function decodeMessage(message: unknown, bytes: number, text: string, pro
 }
 
 /**
- * Does the same for a message that was never written as a line, as in the simulator. It is JSON, and its numbers were
+ * Decodes a message that was never serialized, as in the simulator. It is JSON, and its numbers were
  * not rounded. The body is not copied: it becomes the message itself.
  */
-export function decodeHanded(
+export function decodeParsed(
   { src, dest, body }: Envelope & { readonly body: { readonly [name: string]: Json } },
   protocol: Protocol,
 ): Decoded {

@@ -13,7 +13,7 @@ import {
 } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
 import { actorProtocol } from './actor-messages.ts';
-import { type Decoded, decode, decodeHanded, encode, type Refusal, unknownToClients } from './codec.ts';
+import { type Decoded, decode, decodeParsed, encode, type Refusal, unknownToClients } from './codec.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
 import { keyValueProtocol, read, unknownType } from './messages.ts';
 import { bytesOfJson, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
@@ -29,7 +29,7 @@ import { bytesOfJson, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values
 export type Line = { readonly text: string; readonly bytes: number };
 
 /** A message of another node that was never written as a line. Only the simulator uses this. */
-export type Handed = Parameters<typeof decodeHanded>[0];
+export type ParsedMessage = Parameters<typeof decodeParsed>[0];
 
 /** The longest line that a node accepts: 16 MiB. */
 export const LINE_LIMIT_BYTES = 16 * 1024 * 1024;
@@ -59,7 +59,7 @@ const MAX_GROWTH = 5.25;
 
 export type Receiver = {
   /** Returns the events for a batch of lines, in the order in which the chart must take them. */
-  receive(lines: readonly (Line | Handed)[]): MaelstromEvent[];
+  receive(lines: readonly (Line | ParsedMessage)[]): MaelstromEvent[];
 };
 
 type Peer = Extract<Decoded, { type: 'peer' }>;
@@ -177,7 +177,7 @@ export function createReceiver(
     receive(lines) {
       const batch: Batch = { events: [], dest: '', peers: [], requests: [] };
       for (const line of lines) {
-        take(batch, 'body' in line ? decodeHanded(line, protocol) : decode(line.text, line.bytes, protocol));
+        take(batch, 'body' in line ? decodeParsed(line, protocol) : decode(line.text, line.bytes, protocol));
       }
       flush(batch);
       return batch.events;
@@ -193,7 +193,7 @@ export function createRawReceiver(warn: (text: string) => void, workload?: Workl
   const usual = createReceiver(warn);
   let init: Extract<MaelstromEvent, { type: 'init.received' }> | undefined;
 
-  function take(line: Line | Handed): MaelstromEvent[] {
+  function take(line: Line | ParsedMessage): MaelstromEvent[] {
     const text = 'body' in line ? encode(line.src, line.dest, line.body) : line.text;
     const message = parseRaw(text);
     if (init === undefined || message === null) {

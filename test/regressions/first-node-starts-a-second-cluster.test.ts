@@ -81,7 +81,7 @@ it('with --manual-init, a first node that began alone does not start without its
   await expect(cluster.run('n1', '--manual-init')).rejects.toThrow('prevents bootstrapping a new cluster');
 });
 
-it('with --manual-init, only an operator founds a cluster, and a majority without directories waits', async () => {
+it('with --manual-init, only an operator bootstraps a cluster, and a majority without directories waits', async () => {
   const ids = ['n1', 'n2', 'n3'];
   const options = ['--manual-init', '--election-timeout-ms', '200', '--heartbeat-ms', '40'];
   /** Nodes report to each other a second after their start. Their elections would have ended by then. */

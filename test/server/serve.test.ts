@@ -99,7 +99,7 @@ describe('actorum serve', () => {
       const { voters } = body as { readonly voters: readonly string[] };
       if (voters?.length === 3) break;
     }
-    // The founder is gone with its disk, and so is every address that was on a command line.
+    // The first node is gone with its disk, and so is every address that was on a command line.
     await cluster.stop('n1', 'SIGKILL');
     rmSync(join(cluster.directory, 'n1'), { recursive: true });
     await cluster.stop('n2', 'SIGKILL');

@@ -186,7 +186,7 @@ describe('a journal in front of a slow database', () => {
   function fill({ isCompacting = false, maxMemoryBytes = Number.POSITIVE_INFINITY }) {
     const files: JournalFiles = {
       paths: ['a', 'b'],
-      foldBytes: PAGE_BYTES,
+      flushBytes: PAGE_BYTES,
       maxMemoryBytes,
       read: () => null,
       create: (done) => done(null),

@@ -150,7 +150,7 @@ export class Outbox {
     return (this.#mailboxes.get(name)?.deadLetters ?? 0) > 0;
   }
 
-  /** Reports whether a dead letter must not reach its receiver, because it was refused and no `retry` is under way. */
+  /** Reports whether a dead letter must not reach its receiver, because it was refused and no `retry` is in progress. */
   awaitsRetry({ to, isRefused }: OutboxMessage): boolean {
     return isRefused === true && !this.#mailboxes.get(to)?.isRetrying;
   }

@@ -59,10 +59,10 @@ export class ClusterMetadata {
   merge(other: Metadata): void {
     const own = this.#value;
     // A node without a cluster id has its members only from its options, which do not change an existing cluster.
-    const founded = own.id === null ? other : own;
+    const bootstrapped = own.id === null ? other : own;
     this.#set({
-      id: founded.id,
-      memberships: own.id === other.id ? join(own.memberships, other.memberships) : founded.memberships,
+      id: bootstrapped.id,
+      memberships: own.id === other.id ? join(own.memberships, other.memberships) : bootstrapped.memberships,
       lineage: mergeLineages(own.lineage, other.lineage),
     });
   }

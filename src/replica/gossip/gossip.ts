@@ -88,7 +88,7 @@ type Peer = {
   heardMs: number | null;
   /** Its latest events that have arrived in pushes without a gap. */
   pushed: Span | null;
-  /** The sync that is under way. */
+  /** The sync that is in progress. */
   sync: Sync | null;
   /** Whether this node needs a complete sync as soon as possible. */
   isUrgent: boolean;

@@ -209,7 +209,7 @@ export class AppliedState {
       const reader = this.#openReader(to, checkpoint);
       if (reader === null) return null;
       const sent = this.#sent.get(to);
-      // If a transfer of this checkpoint is already under way, treat a request for its first chunk as a retransmission.
+      // If a transfer of this checkpoint is already in progress, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
         const { items, next } = readChunk(reader, after, maxBytes);

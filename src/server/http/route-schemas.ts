@@ -464,7 +464,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'init',
       summary: 'Bootstraps a cluster started with `--manual-init`',
-      answer: fields({ founded: FLAG }),
+      answer: fields({ bootstrapped: FLAG }),
     },
   ],
   'POST /compact': [

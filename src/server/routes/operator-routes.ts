@@ -88,7 +88,11 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
   addResource(
     routes,
     '/init',
-    { POST: async (request) => ({ founded: await routes.audit(request, { action: 'init' }, node.init()) }) },
+    {
+      POST: async (request) => ({
+        bootstrapped: await routes.audit(request, { action: 'init' }, node.init()),
+      }),
+    },
     admin,
   );
   addResource(routes, '/compact', { POST: () => node.compact() }, admin);

@@ -93,7 +93,7 @@ export function trimJournals(directory: string): void {
 /** The journal files in a data directory. */
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
-  readonly foldBytes = (PREPARED_BYTES * 3) / 4;
+  readonly flushBytes = (PREPARED_BYTES * 3) / 4;
   readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
   readonly #directory: string;
   readonly #makeRoom: MakeRoom;

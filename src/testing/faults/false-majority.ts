@@ -19,7 +19,7 @@ export const falseMajority: Fault<null> = {
   inject(cluster) {
     const members = cluster.members();
     const leader = cluster.draw(true);
-    if (members === null || leader?.name !== members.leader || !cluster.isFounded()) return null;
+    if (members === null || leader?.name !== members.leader || !cluster.isBootstrapped()) return null;
     const voters = cluster.nodes.filter((node) => node !== leader && members.voters.includes(node.name));
     const [victim, ...others] = cluster.prng.shuffled(voters);
     if (victim === undefined || others.length === 0 || !cluster.mayLose(victim)) return null;

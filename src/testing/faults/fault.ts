@@ -213,7 +213,7 @@ export type FaultyCluster = {
    * Whether every node has stored an entry of the log. Before that, a node that has lost its disk can start another
    * cluster together with the nodes that have stored nothing yet (decision 0029).
    */
-  isFounded(): boolean;
+  isBootstrapped(): boolean;
   /**
    * Whether the other nodes have everything that an old copy of this node's disk would lack: each majority with the
    * node includes another node that has all of its entries. Otherwise acknowledged writes may be lost, and no node can

@@ -15,7 +15,7 @@ export const lostDisk: Fault<'old-copy' | null> = {
   needsLog: true,
   inject(cluster, kind) {
     const node = cluster.draw();
-    if (node === null || !cluster.isFounded() || !cluster.mayLose(node)) return null;
+    if (node === null || !cluster.isBootstrapped() || !cluster.mayLose(node)) return null;
     const copy = kind === 'old-copy' ? node.drive.copy() : [];
     const end = () => {
       if (!node.isDown) cluster.crash(node, 'lost');

@@ -67,7 +67,7 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
 function sentenceOf(key: Json, core: readonly Step[]): string | null {
   const [last, latest] = [core.at(-1), core.at(-2)];
   if (last === undefined) return null;
-  if (latest === undefined) return sentenceOfOne(key, last);
+  if (latest === undefined) return explainUnwrittenValue(key, last);
   const writes = core.slice(0, -1);
   const isPlain = writes.every(
     ({ written, returnedAt }, i) => written !== undefined && returnedAt < (core[i + 1] as Step).calledAt,
@@ -94,7 +94,7 @@ function sentenceOf(key: Json, core: readonly Step[]): string | null {
 }
 
 /** The sentence for a single impossible reply: it refers to a value that was never written. */
-function sentenceOfOne(key: Json, { need, needed, operation }: Step): string | null {
+function explainUnwrittenValue(key: Json, { need, needed, operation }: Step): string | null {
   const { node = 'a node' } = operation.invocation;
   if (need === NEED.value) {
     return `${node} found ${needed} at key ${show(key)}, which no client had written`;

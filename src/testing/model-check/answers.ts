@@ -27,7 +27,7 @@ export class Answers {
     this.#messages = HEADER + actors + 1;
   }
 
-  /** Adds messages to a record, without copies of those that stay under way. @returns the new end of the record */
+  /** Adds messages to a record, without copies of those that stay in flight. @returns the new end of the record */
   send(to: Int32Array, start: number, from: number, sent: readonly number[]): number {
     const first = start + this.#messages;
     let end = from;
@@ -42,7 +42,7 @@ export class Answers {
 
   /**
    * Delivers the messages that do not change their receiver, such as a request that it refuses. Only answers follow from that. The
-   * messages stay under way, so the state with the answers can do all that the state without them can, and the search needs only
+   * messages stay in flight, so the state with the answers can do all that the state without them can, and the search needs only
    * the former. What is left of an answered message may be simpler: see `Model.remainder`.
    *
    * The messages from `old` on are new. Earlier ones are already part of the fingerprints, and are looked at again only if they

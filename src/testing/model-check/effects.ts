@@ -51,7 +51,7 @@ export type Effect = {
 /** An event from outside, and the shared state after it. */
 type ExternalStep = { readonly event: number; readonly shared: number; readonly isCertain: boolean };
 
-/** What becomes of a message under way at an actor in a certain state: see `outcomeOf`. */
+/** What becomes of a message in flight at an actor in a certain state: see `outcomeOf`. */
 export const WAITS = 1;
 export const DEAD = 2;
 export const ANSWERED = 3;
@@ -73,7 +73,7 @@ export class Effects<L, E, S> {
   readonly shared: Interner<S>;
   /** The place of the actor that gets an event, by the event's id. */
   readonly receivers: number[] = [];
-  /** Whether an event, by its id, stays under way when it is delivered. */
+  /** Whether an event, by its id, stays in flight when it is delivered. */
   readonly kept: boolean[] = [];
   readonly #model: Model<L, E, S>;
   readonly #notes: Interner<unknown>;
@@ -145,7 +145,7 @@ export class Effects<L, E, S> {
   }
 
   /**
-   * What becomes of a message under way: it waits for its delivery (WAITS), can never have an effect (DEAD), changes nothing now
+   * What becomes of a message in flight: it waits for its delivery (WAITS), can never have an effect (DEAD), changes nothing now
    * (IDLE), or changes nothing but has answers or leaves something simpler (ANSWERED).
    */
   outcomeOf(local: number, event: number): number {

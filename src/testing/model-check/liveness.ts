@@ -97,7 +97,7 @@ class Graph<L, E, S> {
   }
 
   /**
-   * Whether equal messages that are under way together count as one. Otherwise, an actor that repeats a request until it is answered
+   * Whether equal messages that are in flight together count as one. Otherwise, an actor that repeats a request until it is answered
    * would have endless states.
    */
   #isMerged(message: number): boolean {

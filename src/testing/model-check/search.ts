@@ -11,7 +11,7 @@ import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
 /**
  * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
  *
- * A state is a record of integers: the ids of the actors' states, of the shared state, and of the messages under way. What an
+ * A state is a record of integers: the ids of the actors' states, of the shared state, and of the messages in flight. What an
  * event does to an actor is computed once and remembered, because few of the actors' own states are new, even if most
  * combinations are. A visited state is kept as a fingerprint of 64 bits: the sum of its parts' hashes, so a step only
  * subtracts and adds what it has changed.
@@ -22,7 +22,7 @@ import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
 
 /*
  * A record: the number of messages (12 bits) with the symmetry that gives the least fingerprint, then the ids of the actors'
- * states, of the shared state, and of the messages under way.
+ * states, of the shared state, and of the messages in flight.
  */
 const MAX_OUTCOMES = 8;
 const PROGRESS_EVERY = 1 << 11;
@@ -169,7 +169,7 @@ export class Search<L, E, S> {
       const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
       const local = block[locals + actor] as number;
       const isKept = this.#effects.kept[event] as boolean;
-      // The answers to a message that changes nothing are under way already: see `Answers.settle`.
+      // The answers to a message that changes nothing are in flight already: see `Answers.settle`.
       const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : isRepeated(block, messages, k);
       if (!isIdle && !(sleeps && !isTouched)) {
         const effects = this.#effects.of(actor, local, event);

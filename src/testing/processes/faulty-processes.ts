@@ -19,7 +19,7 @@ export type FaultyProcessesOptions = Pick<FaultyCluster, 'stopped'> & {
   /** All processes, the spares last. */
   readonly processes: readonly Member[];
   /** The first members of the cluster. */
-  readonly founders: readonly string[];
+  readonly initialMembers: readonly string[];
   /** The clocks of a program that cannot inject faults into itself. */
   readonly clocks?: WallClocks | undefined;
   readonly leader: () => string | undefined;
@@ -52,7 +52,7 @@ export class FaultyProcesses {
 
   constructor(options: FaultyProcessesOptions) {
     this.#options = options;
-    this.#members = options.founders;
+    this.#members = options.initialMembers;
     this.#nodes = options.processes.map((process) => new ProcessNode(process, this, options));
     const members = () => this.#nodes.filter(({ name }) => this.#members.includes(name));
     const nodeOf = ({ name }: FaultyNode) => this.#nodes.find((node) => node.name === name) as ProcessNode;
@@ -68,7 +68,7 @@ export class FaultyProcesses {
       start: (node) => nodeOf(node).next(() => this.#restart(nodeOf(node))),
       revive: onlySimulated,
       mayLose: () => false,
-      isFounded: () => true,
+      isBootstrapped: () => true,
       canMakeUpFor: () => false,
       members: () => this.#membership(),
       changeMembers: (change) => this.#changeMembers(change),

@@ -242,7 +242,7 @@ export class Run {
       processes: this.#cluster.members,
       clocks: this.#clocks,
       stopped: this.#host.monitor?.protocol.failures === 'crash-stop' ? this.#stopped : undefined,
-      founders: this.options.nodes,
+      initialMembers: this.options.nodes,
       leader: () => this.leaders.leader,
       ask: (node, request) => this.#ask(node, request),
       sinceStartMs,

@@ -23,7 +23,7 @@ export type Observed = {
 export type World = {
   /** The actors that exist, by their names `type/id`. */
   readonly actors: { readonly [name: string]: Observed };
-  /** The events between them that are under way, oldest first for each sender and receiver. */
+  /** The events between them that are in flight, oldest first for each sender and receiver. */
   readonly outbox: readonly OutboxMessage[];
 };
 
@@ -125,7 +125,7 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
   return snapshot;
 }
 
-/** The arguments of a property: the actors of a copy, and the events that are under way to them. */
+/** The arguments of a property: the actors of a copy, and the events that are in flight to them. */
 export function argumentsIn(
   scenario: Scenario,
   world: World,

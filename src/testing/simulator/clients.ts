@@ -96,7 +96,7 @@ export class Clients {
           () => {
             if (this.#schedule.nowMs >= untilMs) return;
             this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
-              // The operation may still be under way, so the client continues as a new process.
+              // The operation may still be in flight, so the client continues as a new process.
               if (type === 'info') process = this.#processes++;
               next();
             });

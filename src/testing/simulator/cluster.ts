@@ -64,7 +64,7 @@ export class Cluster {
   /** @see FaultyCluster.stopped */
   readonly #stopped = new Set<string>();
   #syncMs: number;
-  #isFounded = false;
+  #isBootstrapped = false;
   /** The number of requests that the operator has sent. */
   #requests = 0;
 
@@ -73,10 +73,10 @@ export class Cluster {
     const { schedule, prng, network, record, tracer } = options;
     this.#syncMs = options.options.syncMs;
     this.names = simulatedNodes(options.options);
-    const founders = this.names.slice();
-    this.memberships.see('', [{ index: 0, membership: membershipOf(founders) }]);
+    const initialMembers = this.names.slice();
+    this.memberships.see('', [{ index: 0, membership: membershipOf(initialMembers) }]);
     this.hosts = [
-      ...founders.map((name) => this.#create(name, founders, false)),
+      ...initialMembers.map((name) => this.#create(name, initialMembers, false)),
       ...spareNodes(options.options).map((name) => this.#create(name, [name], true)),
     ];
     network.attach(OPERATOR, () => {});
@@ -257,12 +257,12 @@ export class Cluster {
         return true;
       },
       mayMaintain: () => this.#options.watcher.mayMaintain?.() ?? false,
-      isFounded: () => {
-        const founders = simulatedNodes(this.#options.options);
-        this.#isFounded ||= this.hosts.every(
-          ({ name, diskChecker }) => !founders.includes(name) || diskChecker.hasLog,
+      isBootstrapped: () => {
+        const initialMembers = simulatedNodes(this.#options.options);
+        this.#isBootstrapped ||= this.hosts.every(
+          ({ name, diskChecker }) => !initialMembers.includes(name) || diskChecker.hasLog,
         );
-        return this.#isFounded;
+        return this.#isBootstrapped;
       },
       canMakeUpFor: (node) => {
         const { name, diskChecker } = hostOf(node);

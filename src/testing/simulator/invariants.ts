@@ -53,9 +53,9 @@ export class Invariants {
   /** The largest number of entries in a log. */
   longestLog = 0;
 
-  /** @param founders the members before the first entry */
-  constructor(founders: Membership | null = null) {
-    this.reference = new Reference(founders);
+  /** @param initialMembers the members before the first entry */
+  constructor(initialMembers: Membership | null = null) {
+    this.reference = new Reference(initialMembers);
   }
 
   get committedCount(): number {

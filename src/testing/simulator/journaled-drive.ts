@@ -55,7 +55,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
     };
     const files: JournalFiles = {
       paths: PATHS,
-      foldBytes: this.#journalBytes,
+      flushBytes: this.#journalBytes,
       maxMemoryBytes: Number.POSITIVE_INFINITY,
       read: (path) => this.#read(path),
       create: (done) => write(this.#atomic(0, create), done),

@@ -5,7 +5,7 @@ import type { Channels } from '../faults/assumptions.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import type { Schedule } from './schedule.ts';
 import type { Trace } from './trace.ts';
-import { type Body, type Carried, lineOf, Packet } from './trace.ts';
+import { type Body, lineOf, Packet, type TracedMessage } from './trace.ts';
 
 export type { Body };
 /** Receives a message as a line, as from a pipe. */
@@ -177,7 +177,7 @@ export class Network {
    * Queues a message on a link, which transmits one at a time.
    * @returns after how many milliseconds it is transmitted
    */
-  #queue({ src, dest, text }: Carried, bandwidthMb: number): number {
+  #queue({ src, dest, text }: TracedMessage, bandwidthMb: number): number {
     const { nowMs } = this.#schedule;
     const link = `${src} ${dest}`;
     const idleMs = Math.max(nowMs, this.#idleMs.get(link) ?? 0) + text.length / (bandwidthMb * 1000);
@@ -195,7 +195,7 @@ export class Network {
   }
 
   #carry(
-    carried: Carried,
+    carried: TracedMessage,
     body: Body,
     asLine: boolean,
     delayMs: number,

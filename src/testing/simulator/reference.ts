@@ -26,10 +26,10 @@ export class Reference {
 
   readonly #memberships: MembershipAt[];
 
-  /** @param founders the members before the first entry; null if memberships are not checked */
-  constructor(founders: Membership | null = null) {
+  /** @param initialMembers the members before the first entry; null if memberships are not checked */
+  constructor(initialMembers: Membership | null = null) {
     this.#state = new ReferenceState();
-    this.#memberships = founders === null ? [] : [{ index: 0, membership: founders }];
+    this.#memberships = initialMembers === null ? [] : [{ index: 0, membership: initialMembers }];
   }
 
   /** The number of applied entries. */

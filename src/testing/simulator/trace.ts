@@ -5,8 +5,8 @@ import { Digest, type Words } from './digest.ts';
 
 export type Body = { readonly [name: string]: Json };
 
-/** A message on its way, as the trace needs it. */
-export type Carried = {
+/** The fields of a message in flight that the trace records. */
+export type TracedMessage = {
   readonly src: string;
   readonly dest: string;
   readonly words: Words;
@@ -14,7 +14,7 @@ export type Carried = {
 };
 
 /** A message that is sent as a line. */
-export function lineOf(src: string, dest: string, body: Body): Carried {
+export function lineOf(src: string, dest: string, body: Body): TracedMessage {
   const text = encode(src, dest, body);
   const digest = new Digest();
   digest.text(text);
@@ -22,7 +22,7 @@ export function lineOf(src: string, dest: string, body: Body): Carried {
 }
 
 /** A message that can be passed as an object. */
-export class Packet implements Carried {
+export class Packet implements TracedMessage {
   readonly src: string;
   readonly dest: string;
   readonly body: Body;
@@ -73,7 +73,7 @@ function wordsOf(src: string, dest: string, body: Body): Words {
 type Kept =
   | string
   | { readonly nowMs: number; readonly node: string; readonly actor: string; readonly type: string }
-  | { readonly nowMs: number; readonly carried: Carried; readonly isCut: boolean };
+  | { readonly nowMs: number; readonly carried: TracedMessage; readonly isCut: boolean };
 
 /**
  * The trace of a run, line by line. A digest of all lines shows whether two runs were the same. The last lines are
@@ -105,7 +105,7 @@ export class Trace {
   }
 
   /** Adds a message that has arrived, or was lost to a cut link. */
-  message(nowMs: number, carried: Carried, isCut: boolean): void {
+  message(nowMs: number, carried: TracedMessage, isCut: boolean): void {
     const digest = this.#digest;
     digest.number(nowMs);
     digest.word(carried.words.a);

@@ -121,7 +121,7 @@ const SKEW_MS = 50;
  */
 export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSink {
   let lastId = 0;
-  /** The ids of messages under way, by sender, receiver and body. */
+  /** The ids of messages in flight, by sender, receiver and body. */
   const sent = new Map<string, number>();
   /** Messages that have arrived, and whose `send` is not here yet. */
   const early: { readonly key: string; readonly record: ReceiveRecord }[] = [];

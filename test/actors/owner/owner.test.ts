@@ -154,7 +154,7 @@ describe('requests', () => {
     expect([lost, await owner.send('t/a', { type: 'ADD' })]).toMatchObject([[], { context: { n: 2 } }]);
   });
 
-  it('answers all copies of a request alike, also while the first is under way, and under a new owner', async () => {
+  it('answers all copies of a request alike, also while the first is in flight, and under a new owner', async () => {
     const owner = new MemoryOwner([counter]);
     const once = { clientId: 'k', number: 0, ackedBelow: 0 };
     const copies = [1, 2].map(() => owner.begin('t/a', { type: 'send', event: '{"type":"ADD"}' }, once));

@@ -7,7 +7,7 @@ const TIMING = ['--election-timeout-ms', '2000'];
 /** Follows docs/deploy.md, docs/membership.md and docs/durability.md. */
 export class RaftOperator extends Operator {
   /** The value of `--cluster` for each node that has it. The others have `--join`. */
-  #founders = new Map<string, string>();
+  #initialMembers = new Map<string, string>();
   readonly #backups: { readonly file: string; readonly position: number }[] = [];
 
   protected ownProcedures(): Procedures {
@@ -21,14 +21,14 @@ export class RaftOperator extends Operator {
   }
 
   protected optionsOf(id: string): readonly string[] {
-    const founders = this.#founders.get(id);
-    if (founders !== undefined) return [...TIMING, '--cluster', founders, '--manual-init'];
+    const initialMembers = this.#initialMembers.get(id);
+    if (initialMembers !== undefined) return [...TIMING, '--cluster', initialMembers, '--manual-init'];
     const [member = id] = this.othersThan(id);
     return [...TIMING, '--join', this.cluster.url(member), '--listen', this.cluster.peerAddress(id)];
   }
 
   protected async found(): Promise<void> {
-    this.#founders = new Map(this.members.map((id) => [id, this.cluster.formatMembers(this.members)]));
+    this.#initialMembers = new Map(this.members.map((id) => [id, this.cluster.formatMembers(this.members)]));
     this.launch(...this.members);
     for (const id of this.members) await this.awaitAnswer(id, '/health');
     await this.run('admin', 'init', '--via', this.pickUrl());
@@ -55,7 +55,7 @@ export class RaftOperator extends Operator {
   }
 
   async #join(id: string): Promise<void> {
-    this.#founders.delete(id);
+    this.#initialMembers.delete(id);
     this.members = [...this.members, id];
     await this.start(id);
   }

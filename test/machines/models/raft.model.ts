@@ -168,7 +168,7 @@ function stalling(bounds: Bounds): Model<Machine> {
 }
 
 /** A node with an empty disk, until it leads. Answers are for this incarnation, or for an earlier one. */
-function founding(bounds: Bounds): Model<Machine> {
+function bootstrapping(bounds: Bounds): Model<Machine> {
   const model = inOffice(
     bounds,
     [3, 5].map((size) => ({ ...cluster(size), incarnation: 2 })),
@@ -225,7 +225,7 @@ const subject: Subject<Machine> = {
       count: some(60),
       steps: 200,
     },
-    { model: founding(WIDE), seed: 9, count: some(50), steps: 30 },
+    { model: bootstrapping(WIDE), seed: 9, count: some(50), steps: 30 },
     { model: stalling(WIDE), seed: 8, count: some(20), steps: 120 },
     { model: sending(WIDE), seed: 4, count: some(30), steps: 150 },
     { model: sendingInTransfer(WIDE), seed: 2, count: some(10), steps: 150 },

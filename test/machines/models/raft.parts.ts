@@ -207,8 +207,8 @@ function counted(
   if (nonce !== nonceFields(context).nonce) return part;
   const answers = Object.entries({ [from]: granted, ...context.votes });
   const grants = granting(Object.fromEntries(answers));
-  const isFounding = context.snapshots.recovering !== 0;
-  if (isFounding ? voters(context).every((node) => grants.includes(node)) : decides(context, grants))
+  const isBootstrapping = context.snapshots.recovering !== 0;
+  if (isBootstrapping ? voters(context).every((node) => grants.includes(node)) : decides(context, grants))
     return won;
   const refusals = answers.filter(([, vote]) => !vote).map(([node]) => node);
   const rest = voters(context).filter((node) => !refusals.includes(node));

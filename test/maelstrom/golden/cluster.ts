@@ -41,32 +41,36 @@ export class ScriptedCluster {
   constructor(options: ClusterOptions, tell: (line: string) => void) {
     const { nodes, workload = 'ryw-kv', rywWaitMs = 100, store = DEFAULT_STORE, onStep = () => {} } = options;
     const { joins = [] } = options;
-    const founders = nodes.filter((name) => !joins.includes(name));
+    const initialMembers = nodes.filter((name) => !joins.includes(name));
     this.#tell = (line) => tell(`${this.#schedule.nowMs.toFixed(0).padStart(5)} ms  ${line}`);
     const prng = new Prng(SEED);
     this.#network = new Network(this.#schedule, new Prng(prng.seed()), new Trace(), {
       delayMs: [DELAY_MS, DELAY_MS],
     });
     this.#createHost = (name, joining) => {
-      const host = new SimulatedHost(name, joining ? [...new Set([...founders, name])] : founders, {
-        joins: joining,
-        schedule: this.#schedule,
-        prng: new Prng(prng.seed()),
-        workload,
-        rywWaitMs,
-        store,
-        syncMs: () => 0,
-        drive: { prng: new Prng(SEED), isChecked: true },
-        watcher: {
-          onStep: (_, step) => onStep(name, step),
-          onElection: (_, term) => this.#tell(`${name} leads term ${term}`),
-          onExit: () => {
-            this.#tell(`${name} exits`);
-            this.host(name).crash();
+      const host = new SimulatedHost(
+        name,
+        joining ? [...new Set([...initialMembers, name])] : initialMembers,
+        {
+          joins: joining,
+          schedule: this.#schedule,
+          prng: new Prng(prng.seed()),
+          workload,
+          rywWaitMs,
+          store,
+          syncMs: () => 0,
+          drive: { prng: new Prng(SEED), isChecked: true },
+          watcher: {
+            onStep: (_, step) => onStep(name, step),
+            onElection: (_, term) => this.#tell(`${name} leads term ${term}`),
+            onExit: () => {
+              this.#tell(`${name} exits`);
+              this.host(name).crash();
+            },
           },
+          send: (src, dest, body) => this.#send(src, dest, body),
         },
-        send: (src, dest, body) => this.#send(src, dest, body),
-      });
+      );
       this.#network.attach(name, (line) => host.deliver(line));
       return host;
     };

@@ -100,7 +100,7 @@ describe('the HTTP interface for operators', () => {
     expect(logged[10]).toContain('40 more requests');
   });
 
-  it('finishes what is under way when it closes, and is not ready meanwhile', async () => {
+  it('finishes the requests in flight when it closes, and is not ready meanwhile', async () => {
     server = await startServer({ limits: { drainMs: 60_000 } });
     let release = () => {};
     server.node.stepper = new Promise((resolve) => {

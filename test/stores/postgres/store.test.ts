@@ -308,7 +308,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect.poll(sizes, PATIENT).toEqual({ steps: 4, requests: 0 });
   });
 
-  it('deletes the counts of shards that cancel out, but none beside a commit that is under way', async () => {
+  it('deletes the counts of shards that cancel out, but none beside a commit that is in flight', async () => {
     const { sql, store, storeSchema } = await warmWorker();
     const rows =
       "('a', 1, 2), ('a', 2, -2), ('b', 1, 2), ('b', 2, -1), ('b', 3, 0), ('c', 1, 2), ('c', 2, -2)";

@@ -41,7 +41,7 @@ function begin() {
   const faulty = new FaultyProcesses({
     network: {} as Network,
     processes: [process as unknown as Member],
-    founders: ['n1'],
+    initialMembers: ['n1'],
     leader: () => undefined,
     ask: async (_node, request) => {
       // Time passes, also for those that get no answer.

@@ -125,7 +125,7 @@ it('no tool runs a promise or an action of the machine', () => {
   expect(new Set(calls)).toEqual(new Set(['action']));
 });
 
-it('properties see an actor with a fixed id, and the events that are under way to it', () => {
+it('properties see an actor with a fixed id, and the events that are in flight to it', () => {
   const count = assign({ n: ({ context }) => context.n + 1 });
   const till = createMachine({ id: 'till', context: { n: 0 }, on: { RING: { actions: count as never } } });
   const ring = sendTo(({ system }) => system.get('till/main'), { type: 'RING' });
@@ -138,7 +138,7 @@ it('properties see an actor with a fixed id, and the events that are under way t
     actors: { order: shop, till: { machine: till, id: 'main' } },
     events: PAY,
     properties: [
-      always('equal', ({ order, till }, underWay) => order.context.n === till.context.n + underWay.length),
+      always('equal', ({ order, till }, inFlight) => order.context.n === till.context.n + inFlight.length),
     ],
   });
   expect(check(model)).toMatchObject({ verdict: 'holds', states: 28 });

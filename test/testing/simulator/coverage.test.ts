@@ -20,7 +20,7 @@ function reachedBy(options: SimulationOptions, index: number): readonly string[]
   return formatNemesis(options.nemesis) === 'pause@1' ? ['common', `rare ${index}`] : ['common'];
 }
 
-/** @param lag how many runs are under way at the same time */
+/** @param lag how many runs are in progress at the same time */
 function choose(lag: number): number[] {
   const seeds = new Seeds(1000, AHEAD, optionsOf);
   const chosen: number[] = [];
@@ -32,7 +32,7 @@ function choose(lag: number): number[] {
 }
 
 describe('the seeds of many runs', () => {
-  it('begin with the first seed, never repeat, and do not depend on how many runs are under way', () => {
+  it('begin with the first seed, never repeat, and do not depend on how many runs are in progress', () => {
     const chosen = choose(1);
     expect(chosen.slice(0, AHEAD)).toEqual([1000, 1001, 1002, 1003, 1004, 1005, 1006, 1007]);
     expect(new Set(chosen).size).toBe(RUNS);
