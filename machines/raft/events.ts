@@ -295,7 +295,7 @@ export type RaftEvent =
       readonly items?: number;
       readonly freeBytes?: number;
     }
-  /** The checkpoint at `index` was not written, because the disk has no room for it. */
+  /** The checkpoint at `index` was not written, because the disk has no space for it. */
   | { readonly type: 'checkpoint.skipped'; readonly index: number }
   /** The disk no longer has the checkpoint that `to` is receiving. */
   | { readonly type: 'snapshot.unavailable'; readonly to: string }
@@ -322,7 +322,7 @@ export type QueuedRead = {
   readonly number: number;
   /** A change of members that changes nothing, and a transfer to the leader itself, are answered like reads. */
   readonly op: UnloggedOperation | AtMostOnceOperation;
-  /** The size of a large value for which the node has room. */
+  /** The size of a large value for which the node has capacity. */
   readonly bytes?: number;
   /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */
   readonly needsRound?: true;

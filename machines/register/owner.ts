@@ -76,11 +76,11 @@ export function plausible(
       isOwn(owner, actor) ? count <= (known.get(actor) ?? 0) : canExist(actor, owner),
     );
   }
-  let room = MAX_NAMES - known.size;
+  let capacity = MAX_NAMES - known.size;
   return sorted.filter(([actor]) => {
     if (known.has(actor)) return true;
-    room -= 1;
-    return room >= 0;
+    capacity -= 1;
+    return capacity >= 0;
   });
 }
 

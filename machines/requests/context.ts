@@ -75,7 +75,7 @@ export function groupsOf(requests: readonly Submission[]): readonly (readonly Su
 }
 
 /**
- * The requests for which a node has no room.
+ * The requests for which a node has no capacity.
  * @param countLeft how many more requests it may take
  * @param bytesLeft how many more bytes of large requests it may take
  */

@@ -33,8 +33,8 @@ export type SettledRead = {
 export type Result = ForwardedOutcome & {
   readonly outcome: Outcome;
   readonly origin: Incarnation;
-  /** For a read, how large a value the node has room for, if it knows that the value is large. */
-  readonly room?: number | undefined;
+  /** For a read, how large a value the node has capacity for, if it knows that the value is large. */
+  readonly capacity?: number | undefined;
 };
 
 /** What can happen to requests that wait for their outcome. Times are this node's monotonic clock, in milliseconds. */

@@ -96,8 +96,8 @@ export function outcomeMessages(
   maxBytes: number,
 ): OutcomeMessage[] {
   const groups: Group[] = [];
-  for (const { origin, number, index, outcome: value, room } of results) {
-    const outcome = valueIfRoom(value, room);
+  for (const { origin, number, index, outcome: value, capacity } of results) {
+    const outcome = valueIfItFits(value, capacity);
     const bytes = outcomeBytes(outcome);
     let group = groups.findLast(({ origin: { node, incarnation } }) => {
       return node === origin.node && incarnation === origin.incarnation;
@@ -118,9 +118,9 @@ export function outcomeMessages(
 type Group = { readonly origin: Incarnation; readonly outcomes: ForwardedOutcome[]; bytesLeft: number };
 
 /** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
-function valueIfRoom(outcome: Outcome, room: number | undefined): LeaderOutcome {
+function valueIfItFits(outcome: Outcome, capacity: number | undefined): LeaderOutcome {
   const bytes =
-    room === undefined && (outcome.type === 'read_ok' || outcome.type === 'read_actor_ok')
+    capacity === undefined && (outcome.type === 'read_ok' || outcome.type === 'read_actor_ok')
       ? outcomeBytes(outcome)
       : 0;
   return bytes < LARGE_BYTES ? outcome : { type: 'read_large', bytes };

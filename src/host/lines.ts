@@ -57,8 +57,8 @@ export function createLineSplitter({ limitBytes, warn }: LineSplitterOptions): L
       return;
     }
     if (total > held.length) {
-      const room = Math.min(limitBytes, Math.max(total, held.length * 2, 1024));
-      const larger = Buffer.allocUnsafeSlow(room);
+      const capacity = Math.min(limitBytes, Math.max(total, held.length * 2, 1024));
+      const larger = Buffer.allocUnsafeSlow(capacity);
       held.copy(larger, 0, 0, heldBytes);
       held = larger;
     }

@@ -52,8 +52,8 @@ export type ReplicaOptions = {
   readonly rywWaitMs: number;
   /** The size of the history of keys, the same on all nodes. Default: none, because Maelstrom's clients cannot watch. */
   readonly historyBytes?: number;
-  /** Whether the disk has room for a checkpoint of the present state. Default: always. */
-  readonly hasRoomForCheckpoint?: () => boolean;
+  /** Whether the disk has space for a checkpoint of the present state. Default: always. */
+  readonly hasSpaceForCheckpoint?: () => boolean;
   /** The limit of the heap, which bounds the read cache and the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
   /** Returns the disk space that the log for lagging followers may take. Default: any. */

@@ -22,7 +22,7 @@ import { StorageError } from './storage-error.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
 import { Audit, latestVersions, openState, readItemRecord } from './table.ts';
 
-/** The most garbage records that one commit removes, for each slice of a checkpoint that it has room for. */
+/** The most garbage records that one commit removes, for each slice of a checkpoint that it has capacity for. */
 const REMOVALS_MAX = 160;
 /** For so long after a write of the log, checkpoints and removals get no commits of their own. */
 const BUSY_MS = 20;

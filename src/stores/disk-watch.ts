@@ -8,7 +8,7 @@ const MEASURED_BYTES = 256 * 1024;
 /** If `bytes` are free, the ballast file (reserved disk space) is written only after `ticks`, so short runs skip it. */
 const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
 
-/** Tracks how full a node's disk is, and logs when the disk becomes full or has room again. */
+/** Tracks how full a node's disk is, and logs when the disk becomes full or has free space again. */
 export class DiskWatch {
   #use: DiskUse;
   readonly #id: string;
@@ -58,7 +58,7 @@ export class DiskWatch {
     else
       this.#notify({
         kind: 'disk free',
-        text: `the disk of ${this.#id} has room for ${formatBytes(roomBytes)} again`,
+        text: `the disk of ${this.#id} has space for ${formatBytes(roomBytes)} again`,
       });
   }
 

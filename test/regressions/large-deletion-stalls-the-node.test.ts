@@ -16,7 +16,7 @@ import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import { KEY_LIMIT_BYTES } from '../../src/server/http/headers.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
-import { type DiskUse, roomForDeletions } from '../../src/storage/files/disk-space.ts';
+import { type DiskUse, spaceForDeletions } from '../../src/storage/files/disk-space.ts';
 import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { runToEnd } from '../../src/util/sliced.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
@@ -192,7 +192,7 @@ it('a disk without any free space allows the deletion of the longest key', () =>
   const keys = new KeyStore(new StateItems(), 0);
   const key = 'k'.repeat(KEY_LIMIT_BYTES);
   runToEnd(keys.apply({ type: 'write', key, value: 1 }, 1));
-  const deletionLimit = roomForDeletions({ freeBytes: 0, reusableBytes: 0, roomBytes: 0 } as DiskUse);
+  const deletionLimit = spaceForDeletions({ freeBytes: 0, reusableBytes: 0, roomBytes: 0 } as DiskUse);
   expect(runToEnd(keys.apply({ type: 'delete', key, deletionLimit }, 2)).type).toBe('delete_ok');
 });
 

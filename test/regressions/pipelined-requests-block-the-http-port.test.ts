@@ -50,7 +50,7 @@ it('a node closes the connection with the oldest unread answer, and keeps servin
   const [oldest, ...later] = [await ask(), await ask(), await ask()];
   for (const answer of later) expect(await countBytes(answer)).toBeGreaterThan(value.length);
   await expect(countBytes(oldest)).rejects.toThrow();
-  // The room is free again.
+  // The capacity is free again.
   for (const answer of [await ask(), await ask()])
     expect(await countBytes(answer)).toBeGreaterThan(value.length);
 });

@@ -114,7 +114,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   const answers = await Promise.all(deleted.map((path) => ask(small, 'DELETE', path)));
   expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
 
-  // The deleted data makes room without a compaction, as soon as some real space is left.
+  // The deleted data frees space without a compaction, as soon as some real space is left.
   rmSync(other);
   await expect.poll(async () => (await ask(large, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
   const before = availableBytes(root);
@@ -256,7 +256,7 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
 
     await start('n3');
     const readStatus = async () => (await ask(cluster.url('n1'), 'GET', '/status')).text;
-    const advice = new RegExp(`the disk of n3 has no room to record earlier deletions.*${remedy}`);
+    const advice = new RegExp(`the disk of n3 has no space to record earlier deletions.*${remedy}`);
     await expect.poll(readStatus, PATIENCE).toMatch(advice);
     await expect.poll(() => cluster.log('n3'), PATIENCE).toMatch(advice);
     if (remedy === 'more space') rmSync(join(root, 'other'));
@@ -437,7 +437,7 @@ it.runIf(SOAK).for([1, 40])(
       const answers = await Promise.all(paths.map((path) => ask(node.url, 'DELETE', path)));
       return answers.find(({ status }) => status !== 200 && status !== 404)?.text;
     };
-    expect(await deleteAll()).toMatch(/no room to record.*"applied":false/);
+    expect(await deleteAll()).toMatch(/no space to record.*"applied":false/);
     await node.stop();
     node = await startNode({ ...options, actors: { diary } });
     // Small actors make room for each other. A single one needs a larger disk.

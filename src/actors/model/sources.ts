@@ -167,7 +167,7 @@ export class Slots<T extends { readonly source: Source }> {
    */
   take(source: Source): boolean {
     const lane = this.#getLane(source);
-    if ((source.isPromise && lane.waiting.size > 0) || !this.#hasRoom(lane)) return false;
+    if ((source.isPromise && lane.waiting.size > 0) || !this.#hasCapacity(lane)) return false;
     this.#count(lane, 1);
     return true;
   }
@@ -204,7 +204,7 @@ export class Slots<T extends { readonly source: Source }> {
     let best: Lane<T> | undefined;
     for (const lane of this.#turns) {
       while (!lane.waiting.has(lane.order.first as T)) lane.order.takeFirst();
-      if (!this.#hasRoom(lane) || !isReady(lane.order.first as T)) continue;
+      if (!this.#hasCapacity(lane) || !isReady(lane.order.first as T)) continue;
       const competes = best?.source.isPromise && lane.source.isPromise;
       if (best === undefined || (competes && lane.running < best.running)) best = lane;
     }
@@ -217,7 +217,7 @@ export class Slots<T extends { readonly source: Source }> {
     return item;
   }
 
-  #hasRoom({ source, running }: Lane<T>): boolean {
+  #hasCapacity({ source, running }: Lane<T>): boolean {
     if (this.#isAtLimit(source)) return false;
     const free = this.#total - this.#promises;
     return !source.isPromise || (free > 0 && running < (source.concurrency ?? free));

@@ -12,10 +12,10 @@ type BackPressureHost = Pick<OwnerHost, 'timers' | 'notify'> & {
 type Sender = { readonly receiver: string; hasChanged(): boolean; resume(): void };
 
 const TIMER = 'full mailboxes';
-/** How often to check whether full mailboxes have room. Polling is needed because another process may own them. */
+/** How often to check whether full mailboxes have capacity. Polling is needed because another process may own them. */
 const POLL_MS = 250;
 
-/** Blocks actors that send to a full mailbox until it has room. Their steps then run again. */
+/** Blocks actors that send to a full mailbox until it has capacity. Their steps then run again. */
 export class BackPressure {
   readonly #host: BackPressureHost;
   readonly #senders = new Map<string, Sender>();
@@ -26,7 +26,7 @@ export class BackPressure {
     this.#host = host;
   }
 
-  /** Delays the actor's incoming messages until the mailbox of `receiver` has room. Its timers wait for them. */
+  /** Delays the actor's incoming messages until the mailbox of `receiver` has capacity. Its timers wait for them. */
   holdMessage(name: string, receiver: string): void {
     const resume = () => this.#host.outbox.resume(name);
     this.#add(`message ${name}`, { receiver, hasChanged: () => false, resume });
@@ -36,7 +36,7 @@ export class BackPressure {
     return this.#senders.has(`message ${name}`);
   }
 
-  /** Blocks the job's actor until the mailbox of `receiver` has room. The actor can still be paused or deleted. */
+  /** Blocks the job's actor until the mailbox of `receiver` has capacity. The actor can still be paused or deleted. */
   holdJob(job: Job, receiver: string): void {
     const { actor } = job;
     const { row } = actor;

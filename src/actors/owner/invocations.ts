@@ -453,12 +453,12 @@ export class Invocations {
     for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
     // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
     // invocations would be running at every unrelated crash, and would be blamed for it.
-    for (let room = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
+    for (let capacity = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
       const next = this.#suspects.first;
       if (next === undefined) break;
       if (next.phase === 'waiting') {
-        room -= probationWeight(next.invocation);
-        if (room < 0) break;
+        capacity -= probationWeight(next.invocation);
+        if (capacity < 0) break;
         this.#slots.enqueue(next, this.#host.wallMs());
       }
       this.#suspects.takeFirst();

@@ -104,7 +104,7 @@ class Draft {
    * Adds `bytes` to the size of the message and returns true, or returns false if that would exceed `MESSAGE_BYTES`.
    * The first addition always succeeds, so that an oversized item can still be sent.
    */
-  #hasRoom(bytes: number): boolean {
+  #hasCapacity(bytes: number): boolean {
     if (this.#bytes > 0 && this.#bytes + bytes > MESSAGE_BYTES) {
       this.#cut = true;
       return false;
@@ -117,7 +117,7 @@ class Draft {
   ship(id: string): boolean {
     const text = this.#items.shared.get(id);
     if (text === null || this.#shipped.has(id)) return true;
-    if (!this.#hasRoom(itemBytes(id, text))) return false;
+    if (!this.#hasCapacity(itemBytes(id, text))) return false;
     this.#shipped.set(id, text);
     return true;
   }
@@ -137,11 +137,11 @@ class Draft {
   }
 
   want(id: string): void {
-    if (!this.#wants.has(id) && this.#hasRoom(wantBytes(id))) this.#wants.add(id);
+    if (!this.#wants.has(id) && this.#hasCapacity(wantBytes(id))) this.#wants.add(id);
   }
 
   divide(range: string): void {
-    if (this.#hasRoom(16 * 19 + 16)) this.#ranges.push([range, this.#items.shared.digests(range)]);
+    if (this.#hasCapacity(16 * 19 + 16)) this.#ranges.push([range, this.#items.shared.digests(range)]);
   }
 
   list(range: string): void {
@@ -154,7 +154,7 @@ class Draft {
         (sum, [id]) => sum + textBytes(id) + 25,
         60 + textBytes(from + (until ?? '')),
       );
-      if (!this.#hasRoom(bytes)) return;
+      if (!this.#hasCapacity(bytes)) return;
       const entries = part.map(([id, text]) => [id, formatLanes(hashItem(id, text))] as const);
       this.#lists.push({ range, from, until, entries });
     }

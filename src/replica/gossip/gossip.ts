@@ -299,14 +299,14 @@ export class Gossip {
 
   #chunks(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
     const chunks: Item[][] = [];
-    let room = 0;
+    let capacity = 0;
     for (const [id, item] of items) {
       const bytes = itemBytes(id, this.items.text(id) ?? '');
-      if (bytes > room) {
+      if (bytes > capacity) {
         chunks.push([]);
-        room = MESSAGE_BYTES;
+        capacity = MESSAGE_BYTES;
       }
-      room -= bytes;
+      capacity -= bytes;
       chunks.at(-1)?.push(item);
     }
     return chunks;

@@ -40,7 +40,7 @@ import { ReplicatedState } from './state-machine.ts';
 const MAX_SESSIONS = 100_000;
 /** The maximum number of read-your-writes reads that may be waiting on one node. Further reads are rejected. */
 const MAX_READERS = 10_000;
-/** How long to wait before the next attempt at a checkpoint for which the disk has no room. */
+/** How long to wait before the next attempt at a checkpoint for which the disk has no space. */
 const CHECKPOINT_RETRY_MS = 50;
 /** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
 const COST_PER_ENTRY = 3;
@@ -74,7 +74,7 @@ export class RaftReplica {
   readonly #state: AppliedState;
   readonly #queue: ApplyQueue;
   readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
-  readonly #hasRoomForCheckpoint: () => boolean;
+  readonly #hasSpaceForCheckpoint: () => boolean;
   readonly #measureFreeBytes: () => number;
   readonly #heapBytes: number;
   readonly #input: RaftInput;
@@ -121,7 +121,7 @@ export class RaftReplica {
       options.heapBytes,
     );
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
-    this.#hasRoomForCheckpoint = options.hasRoomForCheckpoint ?? (() => true);
+    this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
     this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
     this.#state = new AppliedState(this.state, ports.disk, {
       maxPinnedBytes: PINNED_SHARE * this.#heapBytes,
@@ -421,7 +421,7 @@ export class RaftReplica {
     // `#admit` may have begun one.
     while (this.#state.isCheckpointing) yield BLOCKED;
     this.#extraCost = 0;
-    if (this.#hasRoomForCheckpoint()) return this.#state.checkpoint(checkpoint);
+    if (this.#hasSpaceForCheckpoint()) return this.#state.checkpoint(checkpoint);
     // Without the delay, a leader would start the next checkpoint in the same turn.
     this.#ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
       this.#core.tell({ type: 'checkpoint.skipped', index: checkpoint.index });
@@ -439,7 +439,7 @@ export class RaftReplica {
     if (op === null || (fitsWrites && keys.deleted.fitsHeap(op as Stamps))) return true;
     if (this.#state.isCheckpointing) return false;
     const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
-    if (hasLaterSnapshot || !this.#hasRoomForCheckpoint()) return true;
+    if (hasLaterSnapshot || !this.#hasSpaceForCheckpoint()) return true;
     this.#state.checkpoint({ index, term, membership });
     return false;
   };

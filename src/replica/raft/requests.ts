@@ -251,12 +251,12 @@ export class Requests {
   /** Forwards queued large requests in order, until the limit on bytes in flight is reached. */
   #forwardLarge(nowMs: number): void {
     if (this.#largeBytes === 0 || this.#leader === null) return;
-    let hasRoom = true;
+    let hasCapacity = true;
     this.#stepAll((context) => {
-      if (!hasRoom || largeBytes(context) === 0 || this.#link.wasForwarded(context)) return null;
+      if (!hasCapacity || largeBytes(context) === 0 || this.#link.wasForwarded(context)) return null;
       if (context.forwardedMs === null && this.#link.isTooLate(context, nowMs)) return this.#queueFull();
-      hasRoom = this.#link.reserveBytes(context, nowMs);
-      return hasRoom ? { type: 'forward.due', nowMs } : null;
+      hasCapacity = this.#link.reserveBytes(context, nowMs);
+      return hasCapacity ? { type: 'forward.due', nowMs } : null;
     });
   }
 

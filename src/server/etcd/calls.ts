@@ -149,7 +149,7 @@ export class Calls {
     const responses = new ResponseStream<Response>(
       { write, end },
       (response) => encode(method.rpc.output, response),
-      () => this.#unread.makeRoomForEvents(),
+      () => this.#unread.freeCapacityForEvents(),
     );
     this.#streams.add(responses);
     caller.onClose(() => {

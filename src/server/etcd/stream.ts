@@ -3,7 +3,7 @@ import type { RpcError } from './errors.ts';
 
 /** A stream takes no more responses while its client has this much to read. */
 const BUFFERED_BYTES = 64 * 1024;
-/** How often a stream with waiting events asks whether the node has room for them. */
+/** How often a stream with waiting events asks whether the node has capacity for them. */
 const RETRY_MS = 50;
 
 /** The response side of a stream in gRPC or in the gateway. */
@@ -20,15 +20,15 @@ export class ResponseStream<Response> {
   readonly ended = new ReplaySubject<void>();
   readonly #output: Output;
   readonly #encode: (response: Response) => Buffer;
-  readonly #makeRoom: () => boolean;
-  #isWaitingForRoom = false;
+  readonly #freeCapacity: () => boolean;
+  #isWaitingForCapacity = false;
   #bufferedBytes = 0;
   #hasEnded = false;
 
-  /** @param makeRoom returns whether the unread responses of all streams leave room for more events */
-  constructor(output: Output, encode: (response: Response) => Buffer, makeRoom: () => boolean) {
+  /** @param freeCapacity returns whether the unread responses of all streams leave capacity for more events */
+  constructor(output: Output, encode: (response: Response) => Buffer, freeCapacity: () => boolean) {
     this.#encode = encode;
-    this.#makeRoom = makeRoom;
+    this.#freeCapacity = freeCapacity;
     this.#output = output;
   }
 
@@ -42,13 +42,13 @@ export class ResponseStream<Response> {
 
   /** Whether the events of a watch may be sent now. If not, `drains` emits when to ask again. */
   admitEvents(): boolean {
-    if (!this.isReady || this.#isWaitingForRoom) return false;
-    if (this.#makeRoom()) return true;
-    this.#isWaitingForRoom = true;
+    if (!this.isReady || this.#isWaitingForCapacity) return false;
+    if (this.#freeCapacity()) return true;
+    this.#isWaitingForCapacity = true;
     timer(RETRY_MS)
       .pipe(takeUntil(this.ended))
       .subscribe(() => {
-        this.#isWaitingForRoom = false;
+        this.#isWaitingForCapacity = false;
         if (this.isReady) this.drains.next();
       });
     return false;

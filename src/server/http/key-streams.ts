@@ -33,21 +33,21 @@ export class KeyStreams {
     const response = begin();
     if (response === null) return;
     const events = asEvents(response);
-    let hasRoom = events.progress(after);
+    let hasCapacity = events.progress(after);
     const watch = this.#node.keys.watches.open(range, after, {
-      isReady: () => hasRoom,
+      isReady: () => hasCapacity,
       send(changes, hasMore) {
-        hasRoom = response.write(formatChanges(changes, hasMore, isSingleKey(range)));
+        hasCapacity = response.write(formatChanges(changes, hasMore, isSingleKey(range)));
       },
       onCompacted: () => response.destroy(),
     });
     const reportProgress = () => {
-      if (hasRoom && watch.isSynced) hasRoom = events.progress(this.#node.status().revision);
+      if (hasCapacity && watch.isSynced) hasCapacity = events.progress(this.#node.status().revision);
     };
     const beats = this.#beats.subscribe((goesOn) => (goesOn ? reportProgress() : response.end()));
     beats.add(response.expiry?.subscribe(reportProgress));
     response.on('drain', () => {
-      hasRoom = true;
+      hasCapacity = true;
       watch.resume();
     });
     response.on('close', () => {

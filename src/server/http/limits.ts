@@ -13,7 +13,7 @@ export type Limits = {
   readonly unreadBytes: number;
   /** The maximum number of requests per second from one IP address. Further requests get 429. */
   readonly requestsPerSecond: number;
-  /** While etcd's watches wait for room in `unreadBytes`, a client that reads nothing for this long is disconnected. */
+  /** While etcd's watches wait for capacity in `unreadBytes`, a client that reads nothing for this long is disconnected. */
   readonly stalledMs: number;
   /** The maximum number of streams and long polls. Further ones get 429. */
   readonly streams: number;

@@ -24,27 +24,27 @@ export function mergeProgress(
   /** All steps up to this index have been passed on. */
   let reached = -1;
   let nextStep: { readonly index: number; readonly data: JsonText } | null = null;
-  let hasRoom = true;
+  let hasCapacity = true;
   let isStorePaused = false;
   const flush = () => {
-    while (hasRoom) {
+    while (hasCapacity) {
       const [first] = waiting;
       if (first !== undefined && first.index <= reached) {
         waiting.shift();
         characters -= first.event.length;
-        hasRoom = sink.emit(first);
+        hasCapacity = sink.emit(first);
       } else if (nextStep !== null) {
         const { index, data } = nextStep;
         nextStep = null;
         reached = index;
-        hasRoom = sink.change(index, data);
+        hasCapacity = sink.change(index, data);
       } else return;
     }
   };
   const flushForStore = () => {
     flush();
-    isStorePaused = !hasRoom;
-    return hasRoom;
+    isStorePaused = !hasCapacity;
+    return hasCapacity;
   };
   const offer = (progress: ProgressEvent) => {
     if (waiting.length >= MAX_WAITING.events || characters >= MAX_WAITING.characters) return;
@@ -60,7 +60,7 @@ export function mergeProgress(
     },
     progress(index) {
       reached = index;
-      hasRoom &&= sink.progress(index);
+      hasCapacity &&= sink.progress(index);
       return flushForStore();
     },
     on(event, listener) {
@@ -73,7 +73,7 @@ export function mergeProgress(
         });
       }
       return sink.on(event, () => {
-        hasRoom = true;
+        hasCapacity = true;
         if (!isStorePaused) flush();
         else if (flushForStore()) listener();
       });

@@ -36,8 +36,8 @@ export class UnreadBudget {
       this.#unread.set(response, { ...held, bytes: held.bytes - bytes, sinceMs: monotonicMs() });
   }
 
-  /** Disconnects stalled clients until events have room. Returns false if they must wait for clients that still read. */
-  makeRoomForEvents(): boolean {
+  /** Disconnects stalled clients until there is capacity for events. Returns false if they must wait for clients that still read. */
+  freeCapacityForEvents(): boolean {
     const { unreadBytes, stalledMs } = this.#limits;
     while (this.#bytes > EVENT_SHARE * unreadBytes) {
       const slowest = this.#unread.values().next().value as Unread;

@@ -202,12 +202,12 @@ class Turns {
   readonly waiting = new Set<() => void>();
   #deciding = 0;
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.isFull && this.#deciding < MAX_DECIDING;
   }
 
   schedule(decide: () => Promise<void>): void {
-    if (!this.hasRoom) return void this.waiting.add(() => this.schedule(decide));
+    if (!this.hasCapacity) return void this.waiting.add(() => this.schedule(decide));
     this.#deciding += 1;
     void decide().finally(() => {
       this.#deciding -= 1;
@@ -217,7 +217,7 @@ class Turns {
 
   advance(): void {
     for (const next of this.waiting) {
-      if (!this.hasRoom) return;
+      if (!this.hasCapacity) return;
       this.waiting.delete(next);
       next();
     }
@@ -271,8 +271,8 @@ export async function watchMany(
     const resume = () => onDrain();
     const offer = (text: string | null) => {
       if (text !== null) write(text);
-      if (!turns.hasRoom) turns.waiting.add(resume);
-      return turns.hasRoom;
+      if (!turns.hasCapacity) turns.waiting.add(resume);
+      return turns.hasCapacity;
     };
     // A deleted or missing actor has no stored history, so its watch can resume only from a recent log index. While the
     // actor may not exist, the client is therefore sent the latest index periodically. `reached` is the last index

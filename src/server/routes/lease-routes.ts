@@ -39,11 +39,11 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     limit = Number.POSITIVE_INFINITY,
   ) => {
     await awaitReadable(node, null);
-    const hasRoom = limitBytes(PAGE_BYTES);
+    const hasCapacity = limitBytes(PAGE_BYTES);
     let count = 0;
     const fits = (key: Bytes) => {
       count += 1;
-      return count <= limit && hasRoom(key);
+      return count <= limit && hasCapacity(key);
     };
     const work = node.keys.leases.listKeys(id, fits, after === '' ? '' : `${after}\0`);
     const { names, hasMore } = await readInSlices(node, work);

@@ -92,14 +92,14 @@ const MAX_ATTEMPTS = 100;
 /**
  * Creates the directory if it is missing, and locks it for this process.
  *
- * @param makeRoom called before the first write
+ * @param ensureSpace called before the first write
  * @returns a function that releases the lock; the end of the process releases it, too
  * @throws StorageError when another process has the lock, or the path is not a node's directory or cannot be written
  */
-export function holdDirectory(directory: string, makeRoom = () => {}): () => void {
+export function holdDirectory(directory: string, ensureSpace = () => {}): () => void {
   return explaining(() => {
     makeDirectory(directory, OWNER_ONLY);
-    makeRoom();
+    ensureSpace();
     // Written in full before it gets its final name, because other processes must never read an incomplete lock file.
     const own = join(directory, `holder.${process.pid}.new`);
     try {

@@ -20,7 +20,7 @@ const MIB = 1024 * 1024;
 /** The reserve is a quarter of the file system, within these limits. */
 const RESERVE_BYTES = { min: 12 * MIB, max: 256 * MIB } as const;
 
-/** Some deletions are always accepted, because nothing else makes room. */
+/** Some deletions are always accepted, because nothing else frees space. */
 const MIN_DELETION_BYTES = MIB / 16;
 
 /** The ballast is half of the reserve, up to this size. */
@@ -37,7 +37,7 @@ export const SMALL_FILES_BYTES = MIB / 4;
 export class DiskSpace {
   readonly #directory: string;
   #isFull = false;
-  /** The largest argument of `makeRoom` since the last call of `fillBallast`. */
+  /** The largest argument of `ensureSpace` since the last call of `fillBallast`. */
   #askedBytes = 0;
 
   constructor(directory: string) {
@@ -88,7 +88,7 @@ export class DiskSpace {
    * Gives up as much ballast as a write of this size needs.
    * @returns whether the file system now has that space
    */
-  makeRoom(bytes: number): boolean {
+  ensureSpace(bytes: number): boolean {
     this.#askedBytes = Math.max(this.#askedBytes, bytes);
     try {
       const missingBytes = bytes - this.#fileSystem().availableBytes;
@@ -117,7 +117,7 @@ export function reserveOf(totalBytes: number): number {
   return Math.min(RESERVE_BYTES.max, Math.max(RESERVE_BYTES.min, Math.floor(totalBytes / 4)));
 }
 
-/** The space that deletions may take until a checkpoint has freed their data: all room, and half of the reserve. */
-export function roomForDeletions({ freeBytes, reusableBytes, roomBytes }: DiskUse): number {
+/** The space that deletions may take until a checkpoint has freed their data: all available space, and half of the reserve. */
+export function spaceForDeletions({ freeBytes, reusableBytes, roomBytes }: DiskUse): number {
   return Math.max(MIN_DELETION_BYTES, Math.floor((freeBytes + reusableBytes + roomBytes) / 2));
 }

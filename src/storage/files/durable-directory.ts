@@ -38,7 +38,7 @@ export async function openDirectory(
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
   const giveBack = holdDirectory(directory, () => {
-    if (!space.makeRoom(SMALL_FILES_BYTES) && holderOf(directory) === null) trimJournals(directory);
+    if (!space.ensureSpace(SMALL_FILES_BYTES) && holderOf(directory) === null) trimJournals(directory);
   });
   let database: LmdbEngine | undefined;
   try {
@@ -46,12 +46,12 @@ export async function openDirectory(
     // LMDB creates files that other users can read. So the directory is protected before, and the files afterwards.
     keepPrivate(directory);
     database = await LmdbEngine.open(directory);
-    database.beforeCommit = (bytes) => space.makeRoom(bytes);
+    database.beforeCommit = (bytes) => space.ensureSpace(bytes);
     if (accept !== undefined) {
       const { newest } = readSuperblocks(viewJournal(directory, database), new CheckedRecords(), () => true);
       if (newest !== null) await accept(newest);
     }
-    const engine = await openJournal(directory, database, (bytes) => space.makeRoom(bytes));
+    const engine = await openJournal(directory, database, (bytes) => space.ensureSpace(bytes));
     keepPrivate(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));
@@ -94,6 +94,6 @@ async function shrink(database: LmdbEngine, space: DiskSpace): Promise<void> {
       `a copy of the data needs ${formatBytes(neededBytes)}, and ${formatBytes(freeBytes)} are free; delete more data, or free other space`,
     );
   }
-  space.makeRoom(neededBytes);
+  space.ensureSpace(neededBytes);
   await database.shrink();
 }

@@ -43,21 +43,21 @@ const APPENDING = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC : 'r
 const WRITE_FAILS = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
-type MakeRoom = (bytes: number) => void;
+type EnsureSpace = (bytes: number) => void;
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
 /**
  * Puts the journal of a directory in front of its database. Closing the result closes both.
- * @param makeRoom called before a journal grows by so many bytes
+ * @param ensureSpace called before a journal grows by so many bytes
  * @throws StorageError when a batch is corrupt or missing, or a write fails
  */
 export async function openJournal(
   directory: string,
   inner: OpenEngine,
-  makeRoom?: MakeRoom,
+  ensureSpace?: EnsureSpace,
 ): Promise<JournaledEngine & OpenEngine> {
-  const files = new DirectoryJournal(directory, makeRoom);
+  const files = new DirectoryJournal(directory, ensureSpace);
   const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
     JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new CheckedRecords())),
   );
@@ -96,12 +96,12 @@ class DirectoryJournal implements JournalFiles {
   readonly flushBytes = (PREPARED_BYTES * 3) / 4;
   readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
   readonly #directory: string;
-  readonly #makeRoom: MakeRoom;
+  readonly #ensureSpace: EnsureSpace;
   /** The files that take frames, each with the length of its used part and of its zeros, in bytes. */
   readonly #open = new Map<string, { readonly fd: number; readonly preparedBytes: number; end: number }>();
 
-  constructor(directory: string, makeRoom: MakeRoom = () => {}) {
-    this.#makeRoom = makeRoom;
+  constructor(directory: string, ensureSpace: EnsureSpace = () => {}) {
+    this.#ensureSpace = ensureSpace;
     this.#directory = directory;
     this.paths = [join(directory, 'journal.0'), join(directory, 'journal.1')];
   }
@@ -124,7 +124,7 @@ class DirectoryJournal implements JournalFiles {
   clear(path: string, done: Done): void {
     this.#change(done, async () => {
       await this.close(path);
-      const preparedBytes = await prepare(path, this.#makeRoom);
+      const preparedBytes = await prepare(path, this.#ensureSpace);
       this.#open.set(path, { fd: await promisify(open)(path, APPENDING), preparedBytes, end: 0 });
     });
   }
@@ -134,7 +134,7 @@ class DirectoryJournal implements JournalFiles {
     if (file === undefined) throw new Error(`${path} got a frame before it was cleared`);
     const { fd, end: start } = file;
     file.end += frame.length;
-    if (file.end > file.preparedBytes) this.#makeRoom(frame.length);
+    if (file.end > file.preparedBytes) this.#ensureSpace(frame.length);
     const put = (from: number): void => {
       write(fd, frame, from, frame.length - from, start + from, (error, written) => {
         if (error !== null) return done(failureOf(path, error, isFull(error) ? 'full' : WRITE_FAILS));
@@ -168,9 +168,9 @@ class DirectoryJournal implements JournalFiles {
  * space is left.
  * @returns the size of the file
  */
-async function prepare(path: string, makeRoom: MakeRoom): Promise<number> {
+async function prepare(path: string, ensureSpace: EnsureSpace): Promise<number> {
   const fd = await promisify(open)(path, 'w');
-  makeRoom(PREPARED_BYTES);
+  ensureSpace(PREPARED_BYTES);
   let position = 0;
   try {
     while (position < PREPARED_BYTES) {

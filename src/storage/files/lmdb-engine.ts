@@ -105,7 +105,7 @@ export class LmdbEngine implements Engine<Bytes> {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
-          const { kind, text } = failureOf(wasCutShort(reason, this.#file) ? NO_ROOM : reason);
+          const { kind, text } = failureOf(wasCutShort(reason, this.#file) ? NO_SPACE : reason);
           done({ kind, text: `a commit to ${this.#file} failed: ${text}` });
         });
       },
@@ -247,7 +247,7 @@ const FULL: ReadonlySet<number | undefined> = new Set([28, 122, 27, -30792]);
 
 const MDB_BAD_TXN = -30782;
 
-const NO_ROOM: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
+const NO_SPACE: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
 
 /**
  * Whether a write failed because the device was full. LMDB reports an input/output error if only a part of the data

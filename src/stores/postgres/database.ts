@@ -69,7 +69,7 @@ export type DatabaseOptions = {
 
 /**
  * The sizes of the three connection pools. `owner` serves lease renewals, actor loads and commits. `reads` serves
- * client reads, which have their own pool so that they cannot starve lease renewals. `transactions` has room for eight
+ * client reads, which have their own pool so that they cannot starve lease renewals. `transactions` has capacity for eight
  * backups and one restore; a backup holds its connection until the client has downloaded it.
  */
 const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;

@@ -3,7 +3,7 @@ import { lastIndex } from '../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../host/clock.ts';
 import type { DirectorySpace } from '../../replica/open-disk.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
+import { type DiskUse, spaceForDeletions } from '../../storage/files/disk-space.ts';
 import { messageOf } from '../../util/format.ts';
 import { operationFailed, unavailable } from '../../wire/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
@@ -34,13 +34,13 @@ export class Compactor {
     this.#watch = watch;
   }
 
-  /** Forces a checkpoint if writes or deletions lack room, because none arrive then to trigger one. Call it every second. */
+  /** Forces a checkpoint if writes or deletions lack space, because none arrive then to trigger one. Call it every second. */
   tick(heapBytes: number): void {
     const { use } = this.#watch;
     const { appliedIndex, keys } = this.#replica.state;
     if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
-    const lacksRoom = use.isFull || keys.deleted.unsaved > limitDeletions(use, heapBytes) / 2;
-    if (!lacksRoom || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
+    const lacksSpace = use.isFull || keys.deleted.unsaved > limitDeletions(use, heapBytes) / 2;
+    if (!lacksSpace || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {
       this.#isReclaiming = false;
@@ -94,5 +94,5 @@ export class Compactor {
  * then. An entry that exhausts the heap would end every node, and again at each restart.
  */
 export function limitDeletions(disk: DiskUse, heapBytes: number): number {
-  return Math.min(roomForDeletions(disk), heapBytes);
+  return Math.min(spaceForDeletions(disk), heapBytes);
 }

@@ -7,7 +7,7 @@ import { monotonicMs } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
 import { packageVersion } from '../../host/package.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
-import { type DiskUse, roomForDeletions } from '../../storage/files/disk-space.ts';
+import { type DiskUse, spaceForDeletions } from '../../storage/files/disk-space.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import type { Notice } from '../../wire/notice.ts';
 import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
@@ -128,7 +128,7 @@ export class HealthMonitor {
   /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
   #standstill = { index: 0, ticks: 0 };
   #deletionLimit: number | undefined;
-  #hasLoggedLackOfRoom = false;
+  #hasLoggedLackOfSpace = false;
 
   constructor(host: HealthHost) {
     this.#host = host;
@@ -143,7 +143,7 @@ export class HealthMonitor {
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
-    this.#logLackOfRoom();
+    this.#logLackOfSpace();
     this.sendReport();
     this.#logCatchUps();
   }
@@ -170,14 +170,15 @@ export class HealthMonitor {
     const { disk, replica } = this.#host;
     // Keys that are deleted before the first checkpoint never reach the database.
     if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
-    return replica.state.keys.deleted.unsaved > DELETION_MARGIN * roomForDeletions(disk.use);
+    return replica.state.keys.deleted.unsaved > DELETION_MARGIN * spaceForDeletions(disk.use);
   }
 
-  #logLackOfRoom(): void {
+  #logLackOfSpace(): void {
     const { id, notify } = this.#host;
-    const lacksRoom = this.lacksRoomForDeletions;
-    if (lacksRoom && !this.#hasLoggedLackOfRoom) notify({ kind: 'disk full', text: describeLackOfRoom(id) });
-    this.#hasLoggedLackOfRoom = lacksRoom;
+    const lacksSpace = this.lacksRoomForDeletions;
+    if (lacksSpace && !this.#hasLoggedLackOfSpace)
+      notify({ kind: 'disk full', text: describeLackOfSpace(id) });
+    this.#hasLoggedLackOfSpace = lacksSpace;
   }
 
   /** Returns the total of `DeletedBytes` that a majority has capacity for; undefined if no member has a disk. */
@@ -237,7 +238,7 @@ export class HealthMonitor {
       replica.state.keys.deleted.unsaved <= MAX_UNSAVED.deletions * heapBytes &&
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
     if (fits || !this.lacksRoomForDeletions) return;
-    replica.halt(describeLackOfRoom(id, 'and its changes do not fit in its memory'));
+    replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));
   }
 
   /** Measures this node's disk now; undefined without a data directory. */
@@ -246,7 +247,7 @@ export class HealthMonitor {
     return this.#host.disk?.use;
   }
 
-  /** Sends a report at once if the update finds that the disk has become full, or has room again. */
+  /** Sends a report at once if the update finds that the disk has become full, or has free space again. */
   #updateDisk(update: (disk: DiskWatch) => void): void {
     const { disk } = this.#host;
     if (disk === null) return;
@@ -321,7 +322,7 @@ export class HealthMonitor {
   #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
     if (!isReachable) return [`${id} is not responding; start it, or remove it from the cluster`];
     const warnings: string[] = [];
-    if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfRoom(id));
+    if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
     if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
@@ -396,9 +397,9 @@ function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
 }
 
-function describeLackOfRoom(id: string, consequence = 'so it takes no checkpoints'): string {
+function describeLackOfSpace(id: string, consequence = 'so it takes no checkpoints'): string {
   return (
-    `the disk of ${id} has no room to record earlier deletions, ${consequence}; ` +
+    `the disk of ${id} has no space to record earlier deletions, ${consequence}; ` +
     `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`
   );
 }

@@ -9,7 +9,7 @@ import type { Notice } from '../../wire/notice.ts';
 const TICK_MS = 100;
 /** The leader logs the time of the lease clock when no other entry has carried it for so long. */
 const LOG_TIME_MS = MAX_LEAD_MS / 2;
-/** Limits the burst when many leases run out together, so that clients' requests still find room. */
+/** Limits the burst when many leases run out together, so that clients' requests are still accepted. */
 export const MAX_OPEN_EXPIRIES = 500;
 /** A refused expiry is proposed again after this many ticks. */
 const RETRY_TICKS = 20;
@@ -81,8 +81,8 @@ export class LeaseTimer {
       this.#failed.delete(id);
       this.#expire(id);
     }
-    const room = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
-    for (const id of this.#replica.state.keys.leases.takeDue(room)) this.#expire(id);
+    const capacity = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
+    for (const id of this.#replica.state.keys.leases.takeDue(capacity)) this.#expire(id);
   }
 
   #expire(id: string): void {
@@ -120,7 +120,7 @@ export class LeaseTimer {
 
 function describeOverdue(id: string): string {
   return (
-    `the lease ${id} cannot expire: the disk or the memory of a member has no room to delete all its keys at once. ` +
+    `the lease ${id} cannot expire: the disk or the memory of a member has no space to delete all its keys at once. ` +
     `If this lasts, delete some of them; GET /leases/${id} lists them`
   );
 }

@@ -131,7 +131,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         epochNonce: freshSeed(),
         requests: { deadlineMs: REQUEST_MS },
         rywWaitMs: REQUEST_MS / 5,
-        hasRoomForCheckpoint: () => this.#hasRoomForCheckpoint(),
+        hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
         heapBytes,
         ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.roomBytes ?? 0 }),
         findDeletionLimit: () => this.#health.findDeletionLimit(),
@@ -237,9 +237,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
    * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same. If
    * the history fits on a majority, it stays, and the checkpoint uses this node's reserve.
    *
-   * It also waits if the disk has lost the room for deletions that the leader has accepted. The node then stays up.
+   * It also waits if the disk has lost the space for deletions that the leader has accepted. The node then stays up.
    */
-  #hasRoomForCheckpoint(): boolean {
+  #hasSpaceForCheckpoint(): boolean {
     const disk = this.#health.measureDisk();
     if (disk === undefined) return true;
     const historyFits = this.#historyFits(disk) || this.#historyFits(this.#health.findLimitingDisk()?.disk);

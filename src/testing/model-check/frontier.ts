@@ -5,12 +5,12 @@ const BLOCK = { first: 1 << 14, largest: 1 << 22 } as const;
 export class Frontier {
   readonly #blocks: Int32Array[] = [];
   readonly #ends: number[] = [];
-  /** The block and the place in it where the next record begins: see `room`. */
+  /** The block and the place in it where the next record begins: see `reserve`. */
   block = new Int32Array(0);
   at = 0;
 
   /** Makes room for a record of at most `length` integers. */
-  room(length: number): void {
+  reserve(length: number): void {
     if (this.at + length > this.block.length) {
       if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.at;
       const doubled = Math.min(BLOCK.largest, 2 * this.block.length);
@@ -20,7 +20,7 @@ export class Frontier {
     }
   }
 
-  /** Adds the record that was written into the room. */
+  /** Adds the record that was written into the reserved space. */
   keep(length: number): void {
     this.at += length;
   }

@@ -117,7 +117,7 @@ export class Search<L, E, S> {
   /** Adds the first state. @returns its record, and the answers to the first messages */
   #begin(): Settled {
     const { locals, shared, sent } = this.#effects.first();
-    this.#next.room(HEADER + locals.length + 1 + sent.length + GROWTH);
+    this.#next.reserve(HEADER + locals.length + 1 + sent.length + GROWTH);
     const { block, at } = this.#next;
     block.set([0, ...locals, shared], at);
     const first = at + HEADER + locals.length + 1;
@@ -246,7 +246,7 @@ export class Search<L, E, S> {
     sums.words.set(this.#sums.words);
     sums.exchange(this.#effects.shared.hashes, block[messages - 1] as number, shared);
     sums.exchange(this.#effects.locals.hashes, before, local);
-    this.#next.room(HEADER + count + 1 + total + sent.length + GROWTH);
+    this.#next.reserve(HEADER + count + 1 + total + sent.length + GROWTH);
     const { block: to, at: start } = this.#next;
     for (let i = 0; i < count; i += 1) to[start + HEADER + i] = block[at + HEADER + i] as number;
     to[start + HEADER + actor] = local;

@@ -2,7 +2,7 @@ import { slotOf } from './tables.ts';
 
 /** The part of the slots that may be full, so that searches stay short. */
 const FULL = 0.72;
-const FIRST_ROOM = 1 << 16;
+const INITIAL_CAPACITY = 1 << 16;
 
 /*
  * The notes of a state: a bit for each actor that does not sleep, whether its depth is odd, and whether the last step touched the
@@ -32,9 +32,9 @@ export function notesAfter(
 /** The visited states: a hash table with a fingerprint of 64 bits and 16 bits of notes for each, 10 bytes in all. */
 export class States {
   size = 0;
-  #words = new Int32Array(FIRST_ROOM * 2);
+  #words = new Int32Array(INITIAL_CAPACITY * 2);
   /** 0 marks an empty slot. Notes are never 0, because an actor does not sleep after its own step. */
-  #notes = new Uint16Array(FIRST_ROOM);
+  #notes = new Uint16Array(INITIAL_CAPACITY);
 
   /**
    * Adds a state with its notes. If a step of the same depth has led to it before, the notes of both count.

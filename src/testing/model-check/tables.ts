@@ -16,9 +16,9 @@ export class PairMap {
   #mask: number;
   #size = 0;
 
-  constructor(room = 1024) {
-    this.#mask = room - 1;
-    this.#slots = new Int32Array(room * 3);
+  constructor(capacity = 1024) {
+    this.#mask = capacity - 1;
+    this.#slots = new Int32Array(capacity * 3);
   }
 
   /** @returns the value; -1 if there is none */

@@ -20,7 +20,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'prevote.request isUpToDate': 'would vote for {from}, because it hears no leader either.',
     'prevote.request': 'would not vote for {from}, whose log may lack committed entries.',
     'checkpoint.requested': '~takes its next checkpoint early, to free space on its disk.',
-    'checkpoint.skipped isSkipped': '~postpones a checkpoint, because its disk has no room for it.',
+    'checkpoint.skipped isSkipped': '~postpones a checkpoint, because its disk has no space for it.',
     'checkpoint.skipped': '~ignores a skipped checkpoint that it no longer waits for.',
     'checkpoint.durable isAwaited': '~truncates its log, because a checkpoint is on its disk.',
     'checkpoint.durable': '~ignores a checkpoint that a snapshot has replaced.',

@@ -302,7 +302,7 @@ describe('the outbox', () => {
     expect(delivered.at(-1)?.to).toBe('c/quiet');
   });
 
-  it('gives the room of receivers that hold their messages to the others', () => {
+  it('gives the capacity of receivers that hold their messages to the others', () => {
     const { outbox, delivered } = flooded(1000, 100, 100_000);
     for (const message of delivered) {
       const cause = { type: 'message', message } as const;

@@ -169,7 +169,7 @@ export function changing(bounds: Bounds, inputs: readonly RaftInput[]): Model<Ma
   };
 }
 
-/** A single node that requests checkpoints. Its disk sometimes has no room for them. */
+/** A single node that requests checkpoints. Its disk sometimes has no space for them. */
 export function skipping(bounds: Bounds): Model<Machine> {
   const model = raftDomain(bounds, [compacted(['n1'])]);
   const kinds = [...CAMPAIGN, 'log.durable'];

@@ -303,7 +303,7 @@ describe('a conflict store with disks', () => {
     cluster.onAnswer = (_node, { msgId, outcome }) => answers.push([msgId, outcome]);
     const failures: unknown[] = [];
     cluster.replica('n1').failures.subscribe((failure) => failures.push(failure));
-    const failure = { kind: 'full', text: 'no room is left' } as const;
+    const failure = { kind: 'full', text: 'no space is left' } as const;
     cluster.disk('n1').failure = failure;
     cluster.submit('n1', 1, { type: 'kv_write', key: 'x', value: 1, context: [] });
     cluster.submit('n1', 2, { type: 'kv_read', key: 'x' });
@@ -313,7 +313,7 @@ describe('a conflict store with disks', () => {
     };
     expect(answers).toEqual([]);
     cluster.run(5000);
-    const unknown = { type: 'error', code: 13, text: 'no room is left' };
+    const unknown = { type: 'error', code: 13, text: 'no space is left' };
     expect(answers).toEqual([
       [1, unknown],
       [2, unknown],

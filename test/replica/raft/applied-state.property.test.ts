@@ -276,7 +276,7 @@ describe('the applied state', () => {
     state.checkpoint(at(1));
     disk.isCorrupt = true;
     expect(state.chunk('n2', at(1), null, 1000)).toBe(null);
-    disk.failure = { kind: 'full', text: 'no room is left' };
+    disk.failure = { kind: 'full', text: 'no space is left' };
     state.checkpoint(at(1));
     expect(told).toEqual([1, { kind: 'corrupt', text: 'state record "x" is corrupt' }, disk.failure]);
     expect(() => state.checkpoint(at(2))).toThrow('a checkpoint is what is applied');

@@ -121,7 +121,7 @@ describe('the engine of a directory', () => {
   });
 
   it('a failed commit is reported, and so is every later one', async () => {
-    const failure = { kind: 'full', text: 'no room; make some' } as const;
+    const failure = { kind: 'full', text: 'no space; free some' } as const;
     const inner = await LmdbEngine.open(join(root, 'data'));
     let isFull = false;
     const engine = await openJournal(join(root, 'data'), {
@@ -138,8 +138,8 @@ describe('the engine of a directory', () => {
     const attempt = async () => {
       for (let i = 0; i < 1000; i += 1) await commit(engine, batch);
     };
-    await expect(attempt()).rejects.toThrow('no room; make some');
-    await expect(commit(engine, [['a', null]])).rejects.toThrow('no room; make some');
+    await expect(attempt()).rejects.toThrow('no space; free some');
+    await expect(commit(engine, [['a', null]])).rejects.toThrow('no space; free some');
     await engine.close();
   });
 });

@@ -135,7 +135,7 @@ it('leases that run out together end in batches', () => {
   expect([pass(5100), pass(100)]).toEqual([7, 0]);
 });
 
-it('an expiry for which a disk has no room delays no other, and is proposed again', () => {
+it('an expiry for which a disk has no space delays no other, and is proposed again', () => {
   const { apply, grant, limits, pass } = startLeader();
   apply({ type: 'write', key: 'a', value: 1, lease: '1' });
   grant('2', 6000);

@@ -93,8 +93,8 @@ export function refuse(reason: RefusalReason, text: string): Refusal {
 
 export function refuseDeletion(fitting: number): Refusal {
   const text =
-    `nothing was deleted: the disk or the memory of a member has room to record the deletion of only ${counted(fitting, 'key')} now. ` +
-    'Delete in parts, such as longer prefixes; each part makes room for the next within seconds';
+    `nothing was deleted: the disk or the memory of a member has space to record the deletion of only ${counted(fitting, 'key')} now. ` +
+    'Delete in parts, such as longer prefixes; each part frees space for the next within seconds';
   return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
 }
 
