@@ -60,7 +60,7 @@ const ADMIN = command(
       ['remove NODE...', 'remove nodes; the leader may be one of them. Stop their processes afterwards'],
       ['replace OLD,… NEW,…', 'add new nodes, wait until they have caught up, then swap all in one change'],
       ['transfer NODE', 'make this voter the leader'],
-      ['compact', 'release unused disk space on the --via node, without downtime'],
+      ['compact', "compact the key history and defragment the --via node's database, without downtime"],
       [
         'recover DIR...',
         'compare the data directories of stopped nodes, and say which log is the longest and what may be lost. With --accept-data-loss, that node becomes the only member of a new cluster',

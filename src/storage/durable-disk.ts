@@ -20,7 +20,7 @@ import { type Found, findLogRecord, type LogRecord } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
-import { Audit, latestVersions, openState, readItemRecord } from './table.ts';
+import { latestVersions, openState, readItemRecord, TallyCheck } from './table.ts';
 
 /** The most garbage records that one commit removes, for each slice of a checkpoint that it has capacity for. */
 const REMOVALS_MAX = 160;
@@ -179,7 +179,7 @@ export class DurableDisk<V> implements Disk {
    * @throws StorageError when an item is corrupt or missing
    */
   *storeItems(): Iterable<readonly [id: string, text: string]> {
-    const audit = new Audit();
+    const tallyCheck = new TallyCheck();
     const gone: Key[] = [];
     const { batch, store } = this.#durable;
     for (const record of latestVersions(this.#engine, following(STORE, null), { batch })) {
@@ -188,10 +188,10 @@ export class DurableDisk<V> implements Disk {
         gone.push(record[0]);
         continue;
       }
-      audit.see(this.#codec.fingerprint(record[1]));
+      tallyCheck.see(this.#codec.fingerprint(record[1]));
       yield item as readonly [string, string];
     }
-    audit.expect('the conflict store', store);
+    tallyCheck.expect('the conflict store', store);
     this.#garbage.add([{ keys: gone }]);
   }
 

@@ -22,8 +22,8 @@ export type Put<V> = readonly [key: Key, value: V | null];
 export type Engine<V> = {
   /** True while committed records pile up in memory. Work that can wait should add none. */
   readonly isBehind?: boolean;
-  /** The compaction for which commits wait, however fast the disk is. They continue if it is aborted. */
-  readonly compaction?: { abort(): void } | null;
+  /** The defragmentation for which commits wait, however fast the disk is. They continue if it is aborted. */
+  readonly defragmentation?: { abort(): void } | null;
   get(key: Key): V | null;
   /** The record with the greatest key in [from, to); null if there is none. It may read all keys of the range. */
   last(from: Key, to: Key): readonly [key: Key, value: V] | null;

@@ -15,7 +15,7 @@ import type { Codec } from './records.ts';
 import { isOtherwiseEmpty, recover } from './recovery.ts';
 import { StorageError } from './storage-error.ts';
 import { isValid, readSuperblocks, type Superblock, type Tally, type Validity } from './superblock.ts';
-import { Audit, latestVersions, readItemRecord } from './table.ts';
+import { latestVersions, readItemRecord, TallyCheck } from './table.ts';
 
 /** What a data directory contains, and which records are corrupt. */
 export type Inspection = {
@@ -60,7 +60,10 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
   const records = verify(engine, codec, newest, corruption);
   const found = noting(() => recover(engine, codec, Number.POSITIVE_INFINITY));
   const part = (table: TableName, validity: Validity, what: string, tally: Tally): Part =>
-    noting(() => audit(engine, codec, table, validity, what, tally)) ?? { items: tally.count, bytes: 0 };
+    noting(() => verifyTable(engine, codec, table, validity, what, tally)) ?? {
+      items: tally.count,
+      bytes: 0,
+    };
   const { state, incoming, store } = newest ?? {};
   const batch = newest?.batch ?? 0;
   return {
@@ -129,7 +132,7 @@ function isTorn(key: string, newest: Superblock | null): boolean {
  * Counts and verifies the items of a table.
  * @throws StorageError when items are missing or wrong
  */
-function audit<V>(
+function verifyTable<V>(
   engine: Engine<V>,
   codec: Codec<V>,
   table: TableName,
@@ -137,7 +140,7 @@ function audit<V>(
   what: string,
   tally: Tally,
 ): Part {
-  const seen = new Audit();
+  const seen = new TallyCheck();
   let items = 0;
   let bytes = 0;
   for (const record of latestVersions(engine, following(table, null), validity)) {

@@ -14,7 +14,7 @@ export type JournalFiles = {
   readonly paths: readonly [string, string];
   /** When a file has this many bytes, its batches are moved to the inner engine. */
   readonly flushBytes: number;
-  /** The memory up to which a compaction lets the batches of one file grow. */
+  /** The memory up to which a defragmentation lets the batches of one file grow. */
   readonly maxMemoryBytes: number;
   /** The bytes of a file; null if it does not exist. */
   read(path: string): Bytes | null;
@@ -67,7 +67,7 @@ export class JournaledEngine implements Engine<Bytes> {
   /** The number of writes that have not ended. */
   #writes = 0;
   #isAppending = false;
-  /** The backlog that a compaction has caused. It falls as the inner engine catches up. */
+  /** The backlog that a defragmentation has caused. It falls as the inner engine catches up. */
   #toleratedBacklog = 0;
   /** Repeats the commit that waits for the inner engine. */
   #retryCommit: (() => void) | null = null;
@@ -212,14 +212,14 @@ export class JournaledEngine implements Engine<Bytes> {
   }
 
   /**
-   * Waiting for a compaction, or for the batches that it has delayed, would depose a healthy leader. But a journal that
-   * exhausts the memory would end the node, and again at each restart. So the compaction is aborted in time.
+   * Waiting for a defragmentation, or for the batches that it has delayed, would depose a healthy leader. But a journal that
+   * exhausts the memory would end the node, and again at each restart. So the defragmentation is aborted in time.
    */
   #limitBacklog(): void {
-    const { compaction } = this.#inner;
+    const { defragmentation } = this.#inner;
     const memoryShare = (this.#journalBytes + RECORD_BYTES * this.#top.size) / this.#files.maxMemoryBytes;
-    if (compaction) this.#toleratedBacklog = this.#backlog;
-    if (memoryShare >= 1 / 2) compaction?.abort();
+    if (defragmentation) this.#toleratedBacklog = this.#backlog;
+    if (memoryShare >= 1 / 2) defragmentation?.abort();
     if (memoryShare >= 1) this.#toleratedBacklog = 0;
   }
 

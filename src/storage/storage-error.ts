@@ -41,7 +41,7 @@ export function corrupt(fault: string): StorageError {
   );
 }
 
-/** The error of a node whose audit at this log index has given another hash than that of the majority. */
+/** The error of a node whose scrub at this log index has given another hash than that of the majority. */
 export function diverged(index: number): StorageError {
   return new StorageError(
     'corrupt',

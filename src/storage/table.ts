@@ -55,7 +55,7 @@ export function* latestVersions<V>(
 }
 
 /** Counts the items that are read from a table, and compares them with the tally in the superblock. */
-export class Audit {
+export class TallyCheck {
   #count: number;
   #sum: number;
 
@@ -105,7 +105,7 @@ type Group = { readonly names: SortedMap<null>; next: Key };
 /**
  * Reads the state at a checkpoint. The disk keeps this state until the reader is closed.
  * @param tallies maps the end of each chunk to the tally of the items up to it. All readers of a checkpoint share it, so
- *   a transfer stays audited when a chunk is repeated, or another reader continues
+ *   a transfer is still verified when a chunk is repeated, or another reader continues
  * @param close called when the reader is closed
  */
 export function openState<V>(
@@ -129,7 +129,7 @@ export function openState<V>(
     return Array.isArray(content) ? [content[0] as string, undefined] : null;
   }
 
-  function readChunk(after: string | null, maxBytes: number, audit: Audit | null): Chunk {
+  function readChunk(after: string | null, maxBytes: number, tallyCheck: TallyCheck | null): Chunk {
     const items: StateItem[] = [];
     let [bytes, skippedBytes] = [0, 0];
     for (const record of latestVersions(engine, following(table, after), state, true)) {
@@ -149,9 +149,9 @@ export function openState<V>(
       if (items.length > 0 && bytes + size > maxBytes) return { items, next: (items.at(-1) as StateItem)[0] };
       bytes += size;
       items.push(item as StateItem);
-      audit?.see(codec.fingerprint(record[1]));
+      tallyCheck?.see(codec.fingerprint(record[1]));
     }
-    audit?.expect(`the state at index ${checkpoint.index}`, state);
+    tallyCheck?.expect(`the state at index ${checkpoint.index}`, state);
     return { items, next: null };
   }
 
@@ -159,20 +159,20 @@ export function openState<V>(
     const before = after === null ? EMPTY : tallies.get(after);
     // No transfer does this: one that another process has begun starts again.
     if (before === undefined) return readChunk(after, maxBytes, null);
-    const audit = new Audit(before);
-    const chunk = readChunk(after, maxBytes, audit);
+    const tallyCheck = new TallyCheck(before);
+    const chunk = readChunk(after, maxBytes, tallyCheck);
     if (chunk.next === null) return chunk;
     const known = tallies.get(chunk.next);
-    if (known === undefined) tallies.set(chunk.next, audit.tally);
-    else audit.expect(`the beginning of the state at index ${checkpoint.index}`, known);
+    if (known === undefined) tallies.set(chunk.next, tallyCheck.tally);
+    else tallyCheck.expect(`the beginning of the state at index ${checkpoint.index}`, known);
     return chunk;
   }
 
   function* readAll(): Iterable<readonly StateItem[]> {
-    const audit = new Audit();
+    const tallyCheck = new TallyCheck();
     let after: string | null = null;
     do {
-      const chunk = readChunk(after, CHUNK_BYTES, audit);
+      const chunk = readChunk(after, CHUNK_BYTES, tallyCheck);
       yield chunk.items;
       after = chunk.next;
     } while (after !== null);

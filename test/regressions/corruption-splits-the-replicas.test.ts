@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, it, vi } from 'vitest';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
-import { Auditor } from '../../src/stores/raft/auditor.ts';
+import { Scrubber } from '../../src/stores/raft/scrubber.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { readText, sendPlainly } from '../server/plain-request.ts';
 import { ignoreStalls } from '../support/stalls.ts';
@@ -35,9 +35,9 @@ it('a backup that lacks a record fails, and stops the node', async () => {
   expect(cluster.failure('n1')).toMatch(/should have \d+ items/);
 });
 
-it('the next audit finds a missing record that no client reads', async () => {
+it('the next scrub finds a missing record that no client reads', async () => {
   const cluster = await loseRecord();
-  vi.spyOn(Auditor.prototype, 'isDue', 'get').mockReturnValueOnce(true);
+  vi.spyOn(Scrubber.prototype, 'isDue', 'get').mockReturnValueOnce(true);
   await expect.poll(() => String(cluster.failure('n1')), PATIENCE).toMatch(/should have \d+ items/);
 });
 

@@ -87,7 +87,7 @@ it('a follower still says how far it is after its election timeout has expired o
     snapshots: { recovering: 0 },
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
-  const monitor = new HealthMonitor({ id: 'n3', replica, disk: null, auditor: {} } as unknown as HealthHost);
+  const monitor = new HealthMonitor({ id: 'n3', replica, disk: null, scrubber: {} } as unknown as HealthHost);
   const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
   const follower = {
     id: 'n3',

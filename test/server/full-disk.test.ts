@@ -114,7 +114,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
   const answers = await Promise.all(deleted.map((path) => ask(small, 'DELETE', path)));
   expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
 
-  // The deleted data frees space without a compaction, as soon as some real space is left.
+  // The deleted data frees space without defragmentation, as soon as some real space is left.
   rmSync(other);
   await expect.poll(async () => (await ask(large, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
   const before = availableBytes(root);

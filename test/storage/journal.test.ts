@@ -183,7 +183,7 @@ it('reads long keys into little more memory than their size', () => {
 
 describe('a journal in front of a slow database', () => {
   /** Commits up to 100 batches, until one has to wait. */
-  function fill({ isCompacting = false, maxMemoryBytes = Number.POSITIVE_INFINITY }) {
+  function fill({ isDefragmenting = false, maxMemoryBytes = Number.POSITIVE_INFINITY }) {
     const files: JournalFiles = {
       paths: ['a', 'b'],
       flushBytes: PAGE_BYTES,
@@ -193,8 +193,8 @@ describe('a journal in front of a slow database', () => {
       clear: (_path, done) => done(null),
       append: (_path, _frame, done) => done(null),
     };
-    const compaction = isCompacting ? new AbortController() : null;
-    const database = Object.assign(new MemoryEngine<Uint8Array>(), { compaction });
+    const defragmentation = isDefragmenting ? new AbortController() : null;
+    const database = Object.assign(new MemoryEngine<Uint8Array>(), { defragmentation });
     const opened = vi.fn();
     JournaledEngine.open(files, database, opened);
     const engine: JournaledEngine = opened.mock.lastCall?.[0];
@@ -203,30 +203,30 @@ describe('a journal in front of a slow database', () => {
     const results: unknown[] = [];
     for (let begun = 0; begun === results.length && begun < 100; begun += 1)
       engine.commit([[`key ${begun}`, text('value')]], (failure) => results.push(failure));
-    return { results, waiting, isAborted: compaction?.signal.aborted };
+    return { results, waiting, isAborted: defragmentation?.signal.aborted };
   }
 
   it.each([null, { kind: 'corrupt', text: 'a page is corrupt' } as const])(
     'stops growing, and passes on the result %j',
     (result) => {
-      const { results, waiting } = fill({ isCompacting: false });
+      const { results, waiting } = fill({ isDefragmenting: false });
       expect(results.splice(0).length).toBeLessThan(20);
       waiting[0]?.(result);
       expect(results).toEqual([result]);
     },
   );
 
-  it('does not wait for a compaction', () => {
-    expect(fill({ isCompacting: true })).toMatchObject({ results: { length: 100 }, isAborted: false });
+  it('does not wait for a defragmentation', () => {
+    expect(fill({ isDefragmenting: true })).toMatchObject({ results: { length: 100 }, isAborted: false });
   });
 
-  it('aborts a compaction before it has to wait', () => {
-    const filled = fill({ isCompacting: true, maxMemoryBytes: 150 * PAGE_BYTES });
+  it('aborts a defragmentation before it has to wait', () => {
+    const filled = fill({ isDefragmenting: true, maxMemoryBytes: 150 * PAGE_BYTES });
     expect(filled).toMatchObject({ results: { length: 100 }, isAborted: true });
   });
 
   it('waits before it exhausts the memory, if the database stays slow', () => {
-    const { results, waiting } = fill({ isCompacting: true, maxMemoryBytes: 50 * PAGE_BYTES });
+    const { results, waiting } = fill({ isDefragmenting: true, maxMemoryBytes: 50 * PAGE_BYTES });
     expect(results.splice(0).length).toSatisfy((count) => count > 40 && count < 50);
     waiting[0]?.(null);
     expect(results).toEqual([null]);

@@ -470,7 +470,7 @@ export const OPERATIONS: Operations = {
   'POST /compact': [
     {
       id: 'compact',
-      summary: 'Releases unused disk space on this node',
+      summary: 'Compacts the key history, and defragments the database file of this node',
       answer: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
     },
   ],

@@ -8,7 +8,7 @@ export type DiskUse = {
   readonly freeBytes: number;
   /** The size of the node's database and journals. */
   readonly fileBytes: number;
-  /** The unused part of the database. New data fills it, and a compaction returns it to the file system. */
+  /** The unused part of the database. New data fills it, and a defragmentation returns it to the file system. */
   readonly reusableBytes: number;
   /** How much the data can grow before the disk counts as full. */
   readonly roomBytes: number;

@@ -19,7 +19,7 @@ type Bytes = Uint8Array;
 type Store = RootDatabase<Buffer, Buffer>;
 
 /**
- * A compacted copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small commit. This
+ * A defragmented copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small commit. This
  * one changes no record.
  */
 const FIRST_BATCH: readonly Put<Bytes>[] = [
@@ -36,11 +36,11 @@ export class LmdbEngine implements Engine<Bytes> {
   #db: Store;
   #reader: LmdbReader;
   readonly #file: string;
-  /** Settles when the latest commit or compaction has ended. Each waits for the one before it. */
+  /** Settles when the latest commit or defragmentation has ended. Each waits for the one before it. */
   #latest: Promise<unknown> = Promise.resolve();
-  /** Settles when the latest compaction has removed its folder, which an aborted one does after its turn. */
+  /** Settles when the latest defragmentation has removed its folder, which an aborted one does after its turn. */
   #latestShrink: Promise<unknown> = Promise.resolve();
-  compaction: AbortController | null = null;
+  defragmentation: AbortController | null = null;
   /** Called before each commit, with about the space that it may need. */
   beforeCommit: (bytes: number) => void = () => {};
 
@@ -115,10 +115,10 @@ export class LmdbEngine implements Engine<Bytes> {
   /**
    * Replaces the file by a copy without unused pages. Reads continue meanwhile, and commits wait. After a crash, the
    * directory has the old file or the new one, with the same records.
-   * @throws Error if the copy cannot be written, or `compaction` is aborted. The old file then stays in use
+   * @throws Error if the copy cannot be written, or `defragmentation` is aborted. The old file then stays in use
    */
   shrink(): Promise<void> {
-    const result = this.#latestShrink.then(() => this.#compact());
+    const result = this.#latestShrink.then(() => this.#defragment());
     this.#latestShrink = result.catch(() => {});
     return result;
   }
@@ -165,10 +165,10 @@ export class LmdbEngine implements Engine<Bytes> {
     this.#reader.followCommit();
   }
 
-  async #compact(): Promise<void> {
+  async #defragment(): Promise<void> {
     const folder = join(dirname(this.#file), COPY_FOLDER);
-    this.compaction = new AbortController();
-    const { signal } = this.compaction;
+    this.defragmentation = new AbortController();
+    const { signal } = this.defragmentation;
     const aborted = once(signal, 'abort');
     let copied = Promise.resolve();
     try {
@@ -182,7 +182,7 @@ export class LmdbEngine implements Engine<Bytes> {
         await this.#replaceByCopy(folder).finally(() => replaced.close());
       });
     } finally {
-      this.compaction = null;
+      this.defragmentation = null;
       // LMDB cannot cancel a copy, but it can commit during one.
       await copied.catch(() => {});
       await rm(folder, { recursive: true, force: true });

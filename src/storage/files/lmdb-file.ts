@@ -162,7 +162,7 @@ export function checkLmdbFile(path: string, wholeBytes = WHOLE_CHECK_BYTES): voi
     const written = new PointerCheck(file, latest).run(fileBytes <= wholeBytes);
     // The latest commit may have followed a corrupt pointer of the previous one.
     const writtenBefore = new PointerCheck(file, previous).run(false);
-    // A compacted copy begins with the empty commit 0, and continues the numbers of its original.
+    // A defragmented copy begins with the empty commit 0, and continues the numbers of its original.
     const isNext = previous.transaction === 0 || latest.transaction === previous.transaction + 1;
     if (writtenBefore > written || !isNext)
       throw file.corrupt('is corrupt: its two latest commits are out of order');

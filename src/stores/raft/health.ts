@@ -11,10 +11,10 @@ import { type DiskUse, spaceForDeletions } from '../../storage/files/disk-space.
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import type { Notice } from '../../wire/notice.ts';
 import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
-import { type Auditor, type AuditResult, differs } from './auditor.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import { limitDeletions } from './compaction.ts';
 import type { MemberDisk } from './growth-gate.ts';
+import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
 
 /** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
 export type MemberHealth = {
@@ -107,7 +107,7 @@ export type HealthHost = {
   readonly transport: PeerTransport;
   /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
-  readonly auditor: Pick<Auditor, 'latest'>;
+  readonly scrubber: Pick<Scrubber, 'latest'>;
   readonly heapBytes: number;
   notify(notice: Notice): void;
 };
@@ -256,8 +256,8 @@ export class HealthMonitor {
     if (disk.use.isFull !== wasFull) this.sendReport();
   }
 
-  /** Returns the latest audit that a member has reported. */
-  auditOf(node: string): AuditResult | undefined {
+  /** Returns the latest scrub that a member has reported. */
+  scrubOf(node: string): ScrubResult | undefined {
     return this.#reportOf(node)?.audit;
   }
 
@@ -327,7 +327,7 @@ export class HealthMonitor {
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
     if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
-    if (differs(this.auditOf(id), this.#host.auditor.latest))
+    if (differs(this.scrubOf(id), this.#host.scrubber.latest))
       warnings.push(
         `${id} and ${this.#host.id} have different data; back up both, and restart the wrong one with an empty directory`,
       );
@@ -352,7 +352,7 @@ export class HealthMonitor {
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
       lacksRoomForDeletions: this.lacksRoomForDeletions,
-      audit: this.#host.auditor.latest,
+      audit: this.#host.scrubber.latest,
       deletionLimit: this.#ownDeletionLimit(),
       disk: this.#host.disk?.use ?? null,
       followers: this.#followers,

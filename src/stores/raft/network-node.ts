@@ -27,13 +27,13 @@ import type { Notice } from '../../wire/notice.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
-import { Auditor, isOutvoted } from './auditor.ts';
 import { Bootstrap } from './bootstrap.ts';
 import { type Compaction, Compactor } from './compaction.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { CLIENT, ClusterNode, type ClusterPorts } from './node.ts';
 import { checkReadiness } from './readiness.ts';
+import { isOutvoted, Scrubber } from './scrubber.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
 
 export type NetworkNodeOptions = {
@@ -95,7 +95,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
   readonly #gate: GrowthGate;
-  readonly #auditor: Auditor;
+  readonly #scrubber: Scrubber;
   readonly #bootstrap: Bootstrap;
   readonly #compactor: Compactor | null;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
@@ -152,16 +152,16 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.applied = streams.applied.asObservable();
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
-    const auditor = new Auditor(clock);
+    const scrubber = new Scrubber(clock);
     const { state } = this.replica;
-    state.onAudit = (index) => auditor.begin(index, state.items.freeze());
-    this.#auditor = auditor;
+    state.onScrub = (index) => scrubber.begin(index, state.items.freeze());
+    this.#scrubber = scrubber;
     this.#health = new HealthMonitor({
       id,
       replica: this.replica,
       transport,
       disk,
-      auditor,
+      scrubber,
       heapBytes,
       notify,
     });
@@ -205,18 +205,18 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#watchHealth();
       this.#health.tick();
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
-      if (this.#compactor !== null) this.#watchAudits();
+      if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
     });
   }
 
-  /** Starts an audit when one is due, and stops this node for good if the majority has another result. */
-  #watchAudits(): void {
-    const { latest, isDue } = this.#auditor;
+  /** Starts a scrub when one is due, and stops this node for good if the majority has another result. */
+  #watchScrubs(): void {
+    const { latest, isDue } = this.#scrubber;
     const { role, membership } = this.status();
-    if (this.isFull) this.#auditor.end();
+    if (this.isFull) this.#scrubber.end();
     else if (isDue && role === 'leader') void this.request({ type: 'audit' }, 0);
-    if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.auditOf(node))) return;
+    if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.scrubOf(node))) return;
     const { disk } = this.#options.storage;
     disk.write({ type: 'store', changes: [], counters: { divergedAt: latest.index } });
     disk.sync(() => this.replica.halt(diverged(latest.index).message));
@@ -288,7 +288,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     // The entry also forces a new checkpoint. Only that truncates log that was kept for a follower.
     const { index } = await this.#dropHistory();
     if (index !== null) await this.reaches(index, REQUEST_MS);
-    this.#auditor.end();
+    this.#scrubber.end();
     return this.#compactor.compact();
   }
 

@@ -81,7 +81,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 /**
- * Reads as a node with a large state does: without a search at the start, and before any audit. Each read is checked by
+ * Reads as a node with a large state does: without a search at the start, and before any scrub. Each read is checked by
  * itself, because a client may ask for nothing else.
  * @returns the log, and whether a read or the inspection has reported corruption
  */

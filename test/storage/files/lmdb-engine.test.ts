@@ -21,7 +21,7 @@ import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
 
-it('a compaction shrinks the file, and keeps the commits before, during and after it', async () => {
+it('a defragmentation shrinks the file, and keeps the commits before, during and after it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);
@@ -33,9 +33,9 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   await before;
   const during = commit(['during', small]);
   expect(engine.get('before')).toEqual(small);
-  expect(engine.compaction).not.toBeNull();
+  expect(engine.defragmentation).not.toBeNull();
   await Promise.all([shrunk, during]);
-  expect(engine.compaction).toBeNull();
+  expect(engine.defragmentation).toBeNull();
   await commit(['after', small]);
   await engine.close();
 
@@ -46,7 +46,7 @@ it('a compaction shrinks the file, and keeps the commits before, during and afte
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
 });
 
-it('an aborted compaction lets commits pass its copy, and the next one keeps them', async () => {
+it('an aborted defragmentation lets commits pass its copy, and the next one keeps them', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);
@@ -55,7 +55,7 @@ it('an aborted compaction lets commits pass its copy, and the next one keeps the
   const file = await open(join(directory, 'data.mdb'));
   await file.close();
   const sync = vi.spyOn(Object.getPrototypeOf(file), 'sync').mockImplementationOnce(() => {
-    engine.compaction?.abort();
+    engine.defragmentation?.abort();
     return commit('during');
   });
   onTestFinished(() => sync.mockRestore());

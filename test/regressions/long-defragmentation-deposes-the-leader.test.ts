@@ -1,4 +1,4 @@
-/** The writes during a long compaction filled the leader's journal, and the leader then stopped writing. */
+/** The writes during a long defragmentation filled the leader's journal, and the leader then stopped writing. */
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const DELAY_COPY = `
     while (path.endsWith('compacting') && !existsSync(path + '/resume')) await setTimeout(50);
   };`;
 
-it.runIf(SOAK)('a leader aborts a long compaction, and keeps its role and all writes', async () => {
+it.runIf(SOAK)('a leader aborts a long defragmentation, and keeps its role and all writes', async () => {
   const ids = ['n1', 'n2', 'n3'];
   const cluster = await ServedCluster.plan(ids);
   onTestFinished(() => cluster.end());
@@ -38,14 +38,17 @@ it.runIf(SOAK)('a leader aborts a long compaction, and keeps its role and all wr
   };
   const { term } = (await ask('GET', '/status')).body;
 
-  const compaction = ask('POST', '/compact', '{}').catch(String);
+  const defragmentation = ask('POST', '/compact', '{}').catch(String);
   const folder = join(cluster.directory, leader, 'compacting');
   await expect.poll(() => existsSync(folder)).toBe(true);
   const values = Array.from({ length: 200 }, (_, i) => String(i).padEnd(500_000, 'x'));
   for (const [i, value] of values.entries())
     expect(await ask('PUT', `/kv/k${i}`, JSON.stringify(value))).toMatchObject({ status: 200 });
   writeFileSync(join(folder, 'resume'), '');
-  expect(await compaction).toMatchObject({ status: 409, body: { text: expect.stringContaining('memory') } });
+  expect(await defragmentation).toMatchObject({
+    status: 409,
+    body: { text: expect.stringContaining('memory') },
+  });
   expect((await ask('GET', '/status')).body).toMatchObject({ leader, term });
 
   await Promise.all(ids.map((id) => cluster.stop(id, 'SIGKILL')));

@@ -5,28 +5,28 @@ import { type FrozenItems, unlessCorrupt } from '../../replica/raft/state-items.
 import type { Ports } from '../../runtime/ports.ts';
 
 /** The hash of a node's state at the log index of an `audit` entry. */
-export type AuditResult = { readonly index: number; readonly hash: number };
+export type ScrubResult = { readonly index: number; readonly hash: number };
 
-/** The time between two audits. After a long one it is `REST_FACTOR` times its duration. */
-export const AUDIT_INTERVAL_MS = 5 * 60 * 1000;
+/** The time between two scrubs. After a long one it is `REST_FACTOR` times its duration. */
+export const SCRUB_INTERVAL_MS = 5 * 60 * 1000;
 const REST_FACTOR = 10;
-/** The pause after each chunk. An audit then reads about 10 MB a second. */
+/** The pause after each chunk. A scrub then reads about 10 MB a second. */
 const PAUSE_MS = 10;
 
 /**
  * Reads the whole state in the background, as it was at an `audit` entry. That finds corruption in data that no client
  * reads, and gives a hash for the members to compare.
  */
-export class Auditor {
-  /** The result of the latest audit that this process has completed. */
-  latest: AuditResult | undefined;
+export class Scrubber {
+  /** The result of the latest scrub that this process has completed. */
+  latest: ScrubResult | undefined;
   readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
   #items: FrozenItems | null = null;
   #dueMs: number;
 
   constructor(ports: Pick<Ports, 'nowMs' | 'timers'>) {
     this.#ports = ports;
-    this.#dueMs = ports.nowMs() + AUDIT_INTERVAL_MS;
+    this.#dueMs = ports.nowMs() + SCRUB_INTERVAL_MS;
   }
 
   /** Whether a leader should append an `audit` entry. */
@@ -34,7 +34,7 @@ export class Auditor {
     return this.#items === null && this.#ports.nowMs() >= this.#dueMs;
   }
 
-  /** Starts an audit, unless one is running. It closes `items` in the end. */
+  /** Starts a scrub, unless one is running. It closes `items` in the end. */
   begin(index: number, items: FrozenItems): void {
     if (this.#items !== null) return items.close();
     const { timers, nowMs } = this.#ports;
@@ -42,34 +42,34 @@ export class Auditor {
     const work = hashState(items);
     const readChunk = () => {
       const step = unlessCorrupt(() => work.next());
-      if (step?.done === false) return timers.set('audit', PAUSE_MS, readChunk);
+      if (step?.done === false) return timers.set('scrub', PAUSE_MS, readChunk);
       if (step !== null) this.latest = { index, hash: step.value };
       this.end();
       this.#dueMs = Math.max(this.#dueMs, nowMs() + REST_FACTOR * (nowMs() - startMs));
     };
     this.#items = items;
-    timers.set('audit', PAUSE_MS, readChunk);
+    timers.set('scrub', PAUSE_MS, readChunk);
   }
 
-  /** Ends a running audit. Until then, the disk keeps all records that it may read. */
+  /** Ends a running scrub. Until then, the disk keeps all records that it may read. */
   end(): void {
     if (this.#items === null) return;
-    this.#ports.timers.clear('audit');
+    this.#ports.timers.clear('scrub');
     this.#items.close();
     this.#items = null;
-    this.#dueMs = this.#ports.nowMs() + AUDIT_INTERVAL_MS;
+    this.#dueMs = this.#ports.nowMs() + SCRUB_INTERVAL_MS;
   }
 }
 
-export function differs(one: AuditResult | undefined, other: AuditResult | undefined): boolean {
+export function differs(one: ScrubResult | undefined, other: ScrubResult | undefined): boolean {
   return one?.index === other?.index && one?.hash !== other?.hash;
 }
 
 /** Whether a majority of the voters agrees on another hash than this one, for the same index. */
 export function isOutvoted(
-  own: AuditResult,
+  own: ScrubResult,
   membership: Membership,
-  resultOf: (node: string) => AuditResult | undefined,
+  resultOf: (node: string) => ScrubResult | undefined,
 ): boolean {
   const hashOf = (node: string) => (differs(own, resultOf(node)) ? resultOf(node)?.hash : undefined);
   return membership.voters
