@@ -73,7 +73,7 @@ async function fillDatabase(writes: number): Promise<string> {
 }
 
 /** Changes the first byte of a text everywhere in a file. */
-function corrupt(file: string, found: string): void {
+function corruptFile(file: string, found: string): void {
   const bytes = readFileSync(file);
   let places = 0;
   for (let index = bytes.indexOf(found); index >= 0; index = bytes.indexOf(found, index + 1)) {
@@ -208,7 +208,7 @@ describe('corruption in a data directory', () => {
   it.runIf(SOAK)('in a value is reported by inspect-data and by the node, which does not start', async () => {
     const file = await fillDatabase(30);
     expect(await inspectData()).toMatchObject({ code: 0 });
-    corrupt(file, 'value 17"');
+    corruptFile(file, 'value 17"');
     const { code, stdout } = await inspectData('--json');
     expect(code).toBe(1);
     expect(JSON.parse(stdout).corruption).toEqual([
@@ -223,7 +223,7 @@ describe('corruption in a data directory', () => {
 
   it('in the journal is reported, too', async () => {
     await fill(30);
-    corrupt(join(directory, 'journal.0'), 'value 17"');
+    corruptFile(join(directory, 'journal.0'), 'value 17"');
     const fault = /batch \d+ of the journal \(.*journal\.0, byte \d+\) is corrupt/;
     expect(await inspectData()).toMatchObject({ code: 1, stdout: expect.stringMatching(fault) });
     const corrupt = node();

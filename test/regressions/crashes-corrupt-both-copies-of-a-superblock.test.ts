@@ -4,7 +4,7 @@ import { readAll, start } from '../support/disk-model.ts';
 
 /**
  * Found by the simulator (seed 7310108: 70% of crashes tear a write, and all nodes crash often). Three
- * crashes in a row corrupt both copies of a superblock, and the node refused to start: "superblock 1 (both
+ * crashes in a row corrupted both copies of a superblock, and the node refused to start: "superblock 1 (both
  * copies) is corrupt". No acknowledged write was corrupt.
  *
  * Cause: a superblock has two copies, and the first was always written first. If the second copy was already
