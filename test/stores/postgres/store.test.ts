@@ -281,7 +281,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect(sql('select context from $schema.history')).rejects.toThrow('wrong checksum');
     expect(await ask('GET', '/actors/long/a/history')).toMatchObject({
       status: 503,
-      body: { text: expect.stringMatching(/^a step of a history is corrupt/) },
+      body: { text: expect.stringMatching(/^a step of a history is damaged/) },
     });
   });
 

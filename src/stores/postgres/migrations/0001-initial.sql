@@ -700,7 +700,7 @@ begin
       else substr(source, (piece ->> 0)::int + 1, (piece ->> 1)::int - (piece ->> 0)::int) end, '' order by place)
     into built from json_array_elements(substr(delta, 9)::json) with ordinality p (piece, place);
   if left(encode(sha256(built), 'hex'), 8) is distinct from left(delta, 8) then
-    raise 'a step of a history is corrupt: its rebuilt state has a wrong checksum' using errcode = 'XX001';
+    raise 'a step of a history is damaged: its rebuilt state has a wrong checksum' using errcode = 'XX001';
   end if;
   return convert_from(built, 'UTF8');
 end $$;
