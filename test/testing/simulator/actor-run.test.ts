@@ -136,11 +136,23 @@ it('promises that wait, time out and are retried all end, through kills and depl
 it('timers keep their order with the events of other actors', () => {
   const pay = xstate.sendTo(({ system }) => system.get('bill/shared'), { type: 'PAY' });
   const shop = xstate.createMachine({ id: 'shop', on: { BUY: { actions: pay } } });
-  const open = { after: { 40: { target: 'open', reenter: true } }, on: { PAY: { actions: () => {} } } };
+  const reminders = Object.fromEntries([1, 2, 4, 8, 16].map((ms) => [ms, { actions: () => {} }]));
+  const open = {
+    after: { ...reminders, 40: { target: 'open', reenter: true } },
+    on: { PAY: { actions: () => {} } },
+  };
   const bill = xstate.createMachine({ id: 'bill', initial: 'open', states: { open } });
   const scenario = new Scenario({ actors: { shop, bill }, events: { shop: [{ type: 'BUY' }] } });
-  const nemesis = 'kill:leader@0.5,executor-dies@2';
-  const options = { nodes: '3', 'time-limit': '3', rate: '100', 'max-delay-ms': '30', nemesis };
+  const nemesis = 'kill:leader@0.3,executor-dies@1';
+  const options = {
+    nodes: '3',
+    'time-limit': '3',
+    rate: '100',
+    concurrency: '20',
+    'max-delay-ms': '10',
+    'sync-ms': '20',
+    nemesis,
+  };
   for (const seed of seeds(1))
     expect(simulateActors(scenario, seed, options).failure, `seed ${seed}`).toBeNull();
 });
