@@ -91,14 +91,14 @@ export const catalogue = [
       states: {
         inNoLog: 'has not happened',
         perhapsInLog: 'may still happen',
-        answered: 'the outcome',
+        responded: 'the outcome',
         refused: 'did not happen: error 11',
         unknown: 'may have happened: error 0 or 13',
       },
       transitions: {
         'forward.due': 'a write is forwarded',
         'outcomes.received': 'outcome arrives',
-        'deadline.passed': 'no answer in time',
+        'deadline.passed': 'no response in time',
         'queue.full': 'queue is full',
         'node.failed': 'disk fails',
       },
@@ -113,7 +113,7 @@ export const catalogue = [
     overview: {
       states: {
         awaitingInit: 'has no name yet',
-        serving: 'answers clients and peers',
+        serving: 'serves clients and peers',
         draining: 'finishes open requests',
         failed: 'refuses all requests',
         closed: 'writes nothing more',
@@ -121,7 +121,7 @@ export const catalogue = [
       transitions: {
         'init.received': 'init',
         'input.ended': 'end of input',
-        'drain.completed': 'all answered',
+        'drain.completed': 'all replies sent',
         'node.failed': 'disk fails',
       },
     },
@@ -279,8 +279,8 @@ export type {
 } from './keys/transactions.ts';
 export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './keys/values.ts';
 export type {
-  ClientAnswer,
   ClientRequest,
+  ClientResponse,
   MaelstromEffect,
   MaelstromEvent,
   NodeMessage,

@@ -238,8 +238,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'conflict store: answered before the write is durable',
     file: 'src/replica/gossip/leaderless-replica.ts',
-    search: 'this.#send({ answers });',
-    replace: 'emit(this.answers, answers);',
+    search: 'this.#send({ responses });',
+    replace: 'emit(this.responses, responses);',
     test: 'test/replica/gossip/durable-store.property.test.ts',
     title: 'loses no acknowledged write, whichever nodes crash, and uses no event twice:',
   },

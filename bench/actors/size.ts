@@ -128,7 +128,7 @@ async function ship(url: string, from: number, to: number, what: string): Promis
         if (number % 100_000 === 0) progress(`${what}: ${body} for order ${formatNumber(number)}`);
         const ask = () => connection.ask({ method: 'POST', path: `/actors/order/${idOf(number)}`, body });
         for (let [status, left] = [await ask(), 100]; status !== 200; status = await ask()) {
-          if (left-- === 0) throw new Error(`${body} for ${idOf(number)} was answered with ${status}`);
+          if (left-- === 0) throw new Error(`${body} for ${idOf(number)} returned ${status}`);
           await sleep(100);
         }
       }

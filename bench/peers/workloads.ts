@@ -79,7 +79,7 @@ export async function valuesOfKeys(url: string, after = ''): Promise<number[]> {
 /** Posts an event with an idempotency key. @returns the status of the answer */
 type Post = (connection: Connection, path: string, body: string) => Promise<number>;
 
-/** As `actorum/client` sends them: a number, and the lowest number that has no answer yet. */
+/** As `actorum/client` sends them: a number, and the lowest number that has no response yet. */
 function withNumberedKeys(): Post {
   const series = randomUUID().replaceAll('-', '');
   const open = new Set<number>();
@@ -126,8 +126,7 @@ export async function valuesOfActors(url: string, { names }: Counters, type = 'c
   const readers = await overHttp([url], (connection) => async () => {
     for (let id = left.pop(); id !== undefined; id = left.pop()) {
       const status = await connection.ask({ method: 'GET', path: `/actors/${type}/${id}` });
-      if (status !== 200)
-        throw new Error(`the read of ${id} was answered with ${status}: ${connection.body}`);
+      if (status !== 200) throw new Error(`the read of ${id} returned ${status}: ${connection.body}`);
       values.push(JSON.parse(connection.body).context.count);
     }
     return true;

@@ -4,7 +4,7 @@ import { isRequestType, type RequestType } from './requests.ts';
 
 /**
  * The life cycle of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
- * leads to. The owner carries out the effects: it commits them to its store, and only then answers or starts anything.
+ * leads to. The owner carries out the effects: it commits them to its store, and only then responds or starts anything.
  */
 
 /** Why an actor takes a step. */
@@ -71,7 +71,7 @@ export type DurableActorEffect =
   | { readonly type: 'pause' }
   /** Commit the deletion of the actor and of the events that wait for it. */
   | { readonly type: 'erase' }
-  /** Answer the client with an error. The actor stays as it is. */
+  /** Respond to the client with an error. The actor stays as it is. */
   | { readonly type: 'refuse' }
   /** Leave the message in the outbox, and all later ones for this actor. */
   | { readonly type: 'hold' }

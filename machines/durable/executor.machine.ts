@@ -3,7 +3,7 @@ import { chartActions } from '../chart.ts';
 
 /**
  * How a node supervises its executor, the process that runs the user's code. The node restarts an executor that ends or
- * stops answering (Armstrong 2003, Making reliable distributed systems in the presence
+ * stops responding (Armstrong 2003, Making reliable distributed systems in the presence
  * of software errors, 5.2).
  *
  * The chart counts ticks of the node's timer instead of reading a clock. So a pause of the node is not blamed on the executor.

@@ -6,7 +6,7 @@ import { chartActions } from '../chart.ts';
  * the clock of the database times. A partition belongs to at most one session, and gets a new epoch with each owner. The
  * database refuses a commit of another session or epoch, so safety needs no clock (Burrows 2006, Chubby, 2.4 and 2.8).
  *
- * The chart has one statement in flight at a time. The runtime repeats a statement until it has an answer, or until the
+ * The chart has one statement in flight at a time. The runtime repeats a statement until it has a response, or until the
  * lease has ended. So each statement may also arrive a second time, and late.
  */
 

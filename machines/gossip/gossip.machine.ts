@@ -7,20 +7,20 @@ import { type Findings, isNothing } from './messages.ts';
 /**
  * How one node keeps the conflict store of another one up to date. It sends each change at once, without an
  * acknowledgement. From time to time the two compare all their items, which repairs lost messages. A comparison is a
- * round of questions and answers (src/replica/gossip/anti-entropy.ts). If a message is lost, the round ends, and the
- * next one starts from the beginning. A node that answers questions keeps no state for them.
+ * round of requests and responses (src/replica/gossip/anti-entropy.ts). If a message is lost, the round ends, and the
+ * next one starts from the beginning. A responding node keeps no state for them.
  *
  * A node sends nothing until it has heard from the other one, or has given it time to start.
  */
 export type GossipContext = {
   readonly intervalMs: number;
   readonly startDelayMs: number;
-  /** How long a round waits for an answer. */
+  /** How long a round waits for a response. */
   readonly replyTimeoutMs: number;
   readonly random: RandomState;
   /** The time until the next round: about the interval, so that nodes do not all start at the same time. */
   readonly waitMs: number;
-  /** The latest round. Answers to earlier ones are ignored. */
+  /** The latest round. Responses to earlier ones are ignored. */
   readonly round: number;
   /** The latest question of this round. Questions have even numbers. */
   readonly step: number;
@@ -46,20 +46,20 @@ export type GossipEvent =
   /** This node is catching up or about to stop, and should not wait for its timer. */
   | { readonly type: 'round.requested' }
   | { readonly type: 'items.changed'; readonly items: readonly Item[] }
-  /** A question of the other node, with the answer of this node. */
+  /** A question of the other node, with the response of this node. */
   | {
       readonly type: 'step.asked';
       readonly round: number;
       readonly step: number;
-      readonly answer: Findings;
+      readonly response: Findings;
     }
-  /** An answer of the other node, with the next question of this node. */
+  /** A response of the other node, with the next question of this node. */
   | {
-      readonly type: 'step.answered';
+      readonly type: 'step.replied';
       readonly round: number;
       readonly step: number;
-      readonly answer: Findings;
-      /** The number of items in the answer. */
+      readonly response: Findings;
+      /** The number of items in the response. */
       readonly received: number;
       /** The response was truncated. */
       readonly cut: boolean;
@@ -71,7 +71,7 @@ export type GossipEffect =
   /** Start a round with the digest of all items, or of the next range of a large comparison. */
   | { readonly type: 'open'; readonly round: number }
   | { readonly type: 'ask'; readonly round: number; readonly step: number; readonly findings: Findings }
-  | { readonly type: 'answer'; readonly round: number; readonly step: number; readonly findings: Findings }
+  | { readonly type: 'respond'; readonly round: number; readonly step: number; readonly findings: Findings }
   /** The round is over. Unless it was `cut`, both nodes have all that either had in its range when it began. */
   | { readonly type: 'ended'; readonly cut: boolean }
   /** Send the statements about tombstones. */
@@ -81,7 +81,7 @@ export type GossipEffect =
 
 export type GossipTimer = 'start' | 'tick' | 'reply';
 
-type Answered = Extract<GossipEvent, { type: 'step.answered' }>;
+type ResponseEvent = Extract<GossipEvent, { type: 'step.replied' }>;
 
 function createContext({ input }: { input: GossipInput }): GossipContext {
   const { intervalMs, startDelayMs, replyTimeoutMs, seed } = input;
@@ -103,14 +103,14 @@ function drawWait({ intervalMs, random }: GossipContext): Partial<GossipContext>
   return { waitMs: intervalMs * (0.75 + fraction(random) / 2), random: nextRandom(random) };
 }
 
-/** The result of the round so far, including this answer. */
+/** The result of the round so far, including this response. */
 function progress(
   { cut, repaired }: GossipContext,
-  event: Answered,
+  event: ResponseEvent,
 ): Pick<GossipContext, 'cut' | 'repaired'> {
   return {
-    cut: cut || event.cut || event.answer.cut,
-    repaired: repaired || event.received > 0 || event.answer.items.length > 0,
+    cut: cut || event.cut || event.response.cut,
+    repaired: repaired || event.received > 0 || event.response.items.length > 0,
   };
 }
 
@@ -126,20 +126,20 @@ export const gossipMachine = setup({
   actions: {
     drawWait: update(drawWait),
     beginRound: update(({ round }) => ({ round: round + 1, step: 0, cut: false, repaired: false })),
-    advance: update('step.answered', (context, event) => ({
+    advance: update('step.replied', (context, event) => ({
       step: context.step + 2,
       ...progress(context, event),
     })),
     sendHello: effects(() => [{ type: 'hello' }]),
     push: effects('items.changed', (_context, { items }) => [{ type: 'push', items }]),
     open: effects(({ round }) => [{ type: 'open', round }]),
-    ask: effects('step.answered', ({ round, step }, { answer }) => [
-      { type: 'ask', round, step, findings: answer },
+    ask: effects('step.replied', ({ round, step }, { response }) => [
+      { type: 'ask', round, step, findings: response },
     ]),
-    answer: effects('step.asked', (_context, { round, step, answer }) => [
-      { type: 'answer', round, step: step + 1, findings: answer },
+    respond: effects('step.asked', (_context, { round, step, response }) => [
+      { type: 'respond', round, step: step + 1, findings: response },
     ]),
-    endRound: effects('step.answered', (context, event) => [
+    endRound: effects('step.replied', (context, event) => [
       { type: 'ended', cut: progress(context, event).cut },
     ]),
     tell: effects(() => [{ type: 'tell' }]),
@@ -154,17 +154,17 @@ export const gossipMachine = setup({
   },
   guards: {
     isStale: guard(
-      'step.answered',
+      'step.replied',
       (context, { round, step }) => round !== context.round || step !== context.step + 1,
     ),
-    isEndOfPart: guard('step.answered', (context, event) => {
+    isEndOfPart: guard('step.replied', (context, event) => {
       const { cut, repaired } = progress(context, event);
-      return isNothing(event.answer) && cut && repaired;
+      return isNothing(event.response) && cut && repaired;
     }),
-    isEnd: guard('step.answered', (_context, { answer }) => isNothing(answer)),
+    isEnd: guard('step.replied', (_context, { response }) => isNothing(response)),
     isRepair: guard(
-      'step.answered',
-      (_context, { answer }) => answer.ranges.length + answer.lists.length === 0,
+      'step.replied',
+      (_context, { response }) => response.ranges.length + response.lists.length === 0,
     ),
   },
 }).createMachine({
@@ -181,7 +181,7 @@ export const gossipMachine = setup({
       description: 'The peer may not have started yet. A later comparison will find what it is missing.',
     },
     'step.asked': {},
-    'step.answered': {},
+    'step.replied': {},
     'peer.met': { target: '.acquainted' },
   },
   states: {
@@ -202,7 +202,7 @@ export const gossipMachine = setup({
       initial: 'idle',
       on: {
         'items.changed': { actions: 'push' },
-        'step.asked': { actions: 'answer' },
+        'step.asked': { actions: 'respond' },
       },
       states: {
         idle: {
@@ -213,7 +213,7 @@ export const gossipMachine = setup({
             'tick.timeout': { target: 'comparing', actions: 'beginRound' },
             'round.requested': { target: 'comparing', actions: 'beginRound' },
             'step.asked': {
-              actions: ['drawWait', 'answer', 'setTickTimer'],
+              actions: ['drawWait', 'respond', 'setTickTimer'],
               description: 'The peer has started a round, so this node postpones its own.',
             },
           },
@@ -223,7 +223,7 @@ export const gossipMachine = setup({
           entry: ['open', 'setReplyTimer'],
           exit: 'clearReplyTimer',
           on: {
-            'step.answered': [
+            'step.replied': [
               { guard: 'isStale' },
               {
                 guard: 'isEndOfPart',
@@ -243,7 +243,7 @@ export const gossipMachine = setup({
           entry: 'setReplyTimer',
           exit: 'clearReplyTimer',
           on: {
-            'step.answered': [
+            'step.replied': [
               { guard: 'isStale' },
               { guard: 'isEndOfPart', target: 'comparing', actions: ['endRound', 'beginRound', 'tell'] },
               { guard: 'isEnd', target: 'idle', actions: ['endRound', 'tell'] },

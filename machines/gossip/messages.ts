@@ -91,7 +91,7 @@ export type GossipMessage = LinkFields &
     | { readonly type: 'gossip.push'; readonly items: readonly Item[]; readonly span?: Span }
     /** A question of the node that has started the round. The first one has step 0. */
     | ({ readonly type: 'gossip.compare'; readonly round: number; readonly step: number } & Findings)
-    /** The answer to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */
+    /** The response to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */
     | ({
         readonly type: 'gossip.differ';
         readonly round: number;

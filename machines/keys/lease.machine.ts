@@ -29,7 +29,7 @@ export type LeaseEffect =
   | { readonly type: 'store'; readonly ttlMs: number; readonly dueMs: number }
   /** Delete the lease and its keys, all in one revision. */
   | { readonly type: 'remove' }
-  /** Answer the entry with an error. */
+  /** Respond to the entry with an error. */
   | { readonly type: 'refuse'; readonly outcome: Outcome };
 
 /** The limits of a lease's TTL, which are etcd's. */

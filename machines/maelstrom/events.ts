@@ -20,7 +20,7 @@ export type ClientRequest = {
 };
 
 /** The outcome of a client's request. */
-export type ClientAnswer = {
+export type ClientResponse = {
   readonly client: string;
   readonly msgId: number | null;
   readonly outcome: ClientOutcome;
@@ -74,13 +74,13 @@ export type MaelstromEvent =
   /** Messages of other nodes, in order. */
   | { readonly type: 'peers.received'; readonly messages: readonly (NodeMessage | RawMessage)[] }
   /** The outcomes of submitted requests. */
-  | { readonly type: 'answers.ready'; readonly answers: readonly ClientAnswer[] }
+  | { readonly type: 'responses.ready'; readonly responses: readonly ClientResponse[] }
   /** End of input, SIGTERM or SIGINT. */
   | { readonly type: 'input.ended' }
-  /** All requests are answered that need no further input. */
+  /** Responses have been sent to all requests that need no further input. */
   | { readonly type: 'drain.completed' }
   /**
-   * The disk has failed. This event comes once, after the answers to all open requests. `text` says what failed and what to
+   * The disk has failed. This event comes once, after the responses to all open requests. `text` says what failed and what to
    * do.
    */
   | { readonly type: 'node.failed'; readonly text: string };
@@ -103,7 +103,7 @@ export type MaelstromEffect =
   | { readonly type: 'submit'; readonly requests: readonly ClientRequest[] }
   /** Pass these messages of other nodes to the protocol. */
   | { readonly type: 'deliver'; readonly messages: readonly (NodeMessage | RawMessage)[] }
-  /** Finish the open requests that need no further input, and answer with `drain.completed`. */
+  /** Finish the open requests that need no further input, and respond with `drain.completed`. */
   | { readonly type: 'drain' }
   /** Flush the output and end the process. */
   | { readonly type: 'exit' };

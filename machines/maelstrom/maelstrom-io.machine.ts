@@ -2,7 +2,7 @@ import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { ERROR, type Workload } from '../operations.ts';
 import type { MaelstromEffect, MaelstromEvent } from './events.ts';
-import { answerReplies, errorReply, expectsReply, messageCount, unanswerable } from './replies.ts';
+import { countOneWay, errorReply, expectsReply, messageCount, repliesFor } from './replies.ts';
 
 /** What the I/O chart remembers. */
 export type MaelstromIoContext = {
@@ -99,8 +99,8 @@ export const maelstromIoMachine = setup({
         .filter(expectsReply)
         .map((request) => errorReply(dest, request, null, ERROR.temporarilyUnavailable, BEFORE_INIT)),
     ),
-    passOverUnanswerable: update('requests.received', (context, event) => ({
-      passedOver: context.passedOver + unanswerable(event.requests),
+    passOverOneWay: update('requests.received', (context, event) => ({
+      passedOver: context.passedOver + countOneWay(event.requests),
     })),
 
     replyEcho: effects('echo.received', (context, event) => [
@@ -126,17 +126,17 @@ export const maelstromIoMachine = setup({
       { type: 'deliver', messages: event.messages },
     ]),
 
-    replyAnswers: effects('answers.ready', (context, event) =>
-      answerReplies(ownName(context), event.answers, context.nextMsgId, context.showsIndex),
+    sendReplies: effects('responses.ready', (context, event) =>
+      repliesFor(ownName(context), event.responses, context.nextMsgId, context.showsIndex),
     ),
-    settleRequests: update('answers.ready', (context, event) => {
-      const open = context.open - event.answers.length;
+    settleRequests: update('responses.ready', (context, event) => {
+      const open = context.open - event.responses.length;
       if (open < 0) {
         throw new Error(
-          `${event.answers.length} answers for ${context.open} open requests: a request was answered twice`,
+          `${event.responses.length} responses for ${context.open} open requests: a request got two responses`,
         );
       }
-      return { open, nextMsgId: context.nextMsgId + event.answers.filter(expectsReply).length };
+      return { open, nextMsgId: context.nextMsgId + event.responses.filter(expectsReply).length };
     }),
 
     beginDrain: effects(() => [{ type: 'drain' }]),
@@ -157,7 +157,7 @@ export const maelstromIoMachine = setup({
         ),
     ),
     countRefusals: update('requests.received', (context, event) => {
-      const silent = unanswerable(event.requests);
+      const silent = countOneWay(event.requests);
       return {
         nextMsgId: context.nextMsgId + event.requests.length - silent,
         passedOver: context.passedOver + silent,
@@ -195,7 +195,7 @@ export const maelstromIoMachine = setup({
       { actions: 'passOver' },
     ],
     'peers.received': { actions: 'passOver' },
-    'answers.ready': { actions: ['replyAnswers', 'settleRequests'] },
+    'responses.ready': { actions: ['sendReplies', 'settleRequests'] },
     'input.ended': {},
     'drain.completed': {},
     'node.failed': {},
@@ -214,11 +214,11 @@ export const maelstromIoMachine = setup({
           { target: 'serving', actions: ['startNode', 'takeName'] },
         ],
         'init.malformed': { guard: 'expectsReply', actions: 'refuseMalformedInit' },
-        'requests.received': { actions: ['refuseRequestsBeforeInit', 'passOverUnanswerable'] },
+        'requests.received': { actions: ['refuseRequestsBeforeInit', 'passOverOneWay'] },
         'echo.received': { guard: 'expectsReply', actions: 'refuseBeforeInit' },
         'invalid.received': { guard: 'expectsReply', actions: 'refuseBeforeInit' },
-        // No request was submitted, so an answer is a bug of the program that runs the chart, and throws.
-        'answers.ready': { actions: 'settleRequests' },
+        // No request was submitted, so a response is a bug of the program that runs the chart, and throws.
+        'responses.ready': { actions: 'settleRequests' },
         'input.ended': { target: 'closed', actions: 'exit' },
         'node.failed': { target: 'closed', actions: ['noteFailure', 'exit'] },
       },
@@ -244,10 +244,10 @@ export const maelstromIoMachine = setup({
     },
     failed: {
       description:
-        'The disk has failed, and all pending requests have been answered. New ones are refused with the reason (error 11); peer messages are ignored.',
+        'The disk has failed, and all pending requests have their responses. New ones are refused with the reason (error 11); peer messages are ignored.',
       on: {
-        // An answer that comes now may depend on a write that is not durable.
-        'answers.ready': { actions: 'passOver' },
+        // A response that comes now may depend on a write that is not durable.
+        'responses.ready': { actions: 'passOver' },
         'input.ended': { target: 'closed', actions: 'exit' },
       },
     },
@@ -260,7 +260,7 @@ export const maelstromIoMachine = setup({
         'requests.received': { actions: 'passOver' },
         'echo.received': { actions: 'passOver' },
         'invalid.received': { actions: 'passOver' },
-        'answers.ready': { actions: 'passOver' },
+        'responses.ready': { actions: 'passOver' },
       },
     },
   },

@@ -2,7 +2,7 @@ import type { VectorPairs } from '../conflict-store/operations.ts';
 import { type Json, withoutTypes } from '../json.ts';
 import type { ClientOutcome, RywOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
-import type { ClientAnswer, ClientRequest, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
+import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
 /** The fields of replies, and how messages are counted. */
 
@@ -20,7 +20,7 @@ export function expectsReply<T extends { readonly msgId: ReplyTo }>(
 }
 
 /** How many requests get no reply. */
-export function unanswerable(requests: readonly ClientRequest[]): number {
+export function countOneWay(requests: readonly ClientRequest[]): number {
   return requests.length - requests.filter(expectsReply).length;
 }
 
@@ -31,8 +31,8 @@ export function messageCount(event: MaelstromEvent): number {
       return event.requests.length;
     case 'peers.received':
       return event.messages.length;
-    case 'answers.ready':
-      return event.answers.length;
+    case 'responses.ready':
+      return event.responses.length;
     default:
       return 1;
   }
@@ -56,18 +56,18 @@ export function errorReply(
 }
 
 /**
- * The replies for these answers, in order. A request without `msg_id` gets no reply, and uses no number.
+ * The replies for these responses, in order. A request without `msg_id` gets no reply, and uses no number.
  *
  * @param firstMsgId the number of the first reply
  * @param showsIndex whether replies to `read`, `write` and `cas` contain the log index of the operation
  */
-export function answerReplies(
+export function repliesFor(
   src: string,
-  answers: readonly ClientAnswer[],
+  responses: readonly ClientResponse[],
   firstMsgId: number,
   showsIndex: boolean,
 ): MaelstromEffect[] {
-  return answers.filter(expectsReply).map(({ client, msgId, outcome, index }, position) => {
+  return responses.filter(expectsReply).map(({ client, msgId, outcome, index }, position) => {
     const body = outcomeFields(outcome);
     if (showsIndex && index !== null && isPlainSuccess(outcome)) body.commit_index = index;
     body.in_reply_to = msgId;

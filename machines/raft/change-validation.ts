@@ -100,7 +100,7 @@ function learnerRejection(context: RaftContext, { add }: ChangeMembersOperation)
     const known = progress[node];
     if (!membership.learners.includes(node) || known === undefined) continue;
     if (!known.active)
-      return refuseForNow(`${node} does not answer the leader, so it cannot become a voter now`);
+      return refuseForNow(`${node} does not respond to the leader, so it cannot become a voter now`);
     // A voter that may not vote could leave the cluster without a majority.
     if (!isSettled(known.recovery))
       return refuseForNow(`${node} cannot vote yet; it does not have the whole log of its cluster`);
@@ -123,7 +123,7 @@ function majorityRejection(context: RaftContext, change: ChangeMembersOperation)
   const absent = next.voters.filter((node) => !canVote(context, node));
   if (!isLost(absent.length, next.voters.length)) return null;
   return refuseForNow(
-    `the voters ${list(next.voters)} would have no majority without ${list(absent)}, which must first answer the leader and catch up`,
+    `the voters ${list(next.voters)} would have no majority without ${list(absent)}, which must first respond to the leader and catch up`,
   );
 }
 

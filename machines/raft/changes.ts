@@ -83,7 +83,7 @@ export function appendChange(context: RaftContext, event: Change): Patch {
 }
 
 /**
- * The members or the leader are as requested already. The leader answers after a round of reads, which confirms that it
+ * The members or the leader are as requested already. The leader responds after a round of reads, which confirms that it
  * still leads.
  */
 export function queueConfirmation(context: RaftContext, event: Change | Transfer): Patch {
@@ -144,10 +144,10 @@ export function planResignation(context: RaftContext): Patch {
   return { ...planTurn({ ...context, ...markHeartbeat(context) }, false), transferee };
 }
 
-/** Answers with the reason for the refusal. */
+/** Responds with the reason for the refusal. */
 export function refuseChange(context: RaftContext, { by, change }: Change): readonly RaftEffect[] {
   const rejection = rejectionOf(context, change);
-  return rejection === null ? [] : [answerTo(context, by, rejection)];
+  return rejection === null ? [] : [respondTo(context, by, rejection)];
 }
 
 /** Whether the request is new, and names this leader. */
@@ -155,9 +155,9 @@ export function isTransferToSelf(context: RaftContext, event: Transfer): boolean
   return event.to === context.settings.id && isNewRequest(context, event);
 }
 
-/** Answers with the reason for the refusal. */
-export function answerTransfer(context: RaftContext, { by, to }: Transfer): readonly RaftEffect[] {
-  return by === undefined ? [] : [answerTo(context, by, rejectionOfTransfer(context, to))];
+/** Responds with the reason for the refusal. */
+export function respondToTransfer(context: RaftContext, { by, to }: Transfer): readonly RaftEffect[] {
+  return by === undefined ? [] : [respondTo(context, by, rejectionOfTransfer(context, to))];
 }
 
 /** Whether the request is new, and for another voter. A recovering voter would not start the election. */
@@ -191,7 +191,7 @@ export function chooseSuccessor(context: RaftContext): Patch {
   return { transferee: withLongestLog(context, keepingUp) };
 }
 
-/** Whether a follower has answered since the last check of the quorum, and has everything that was written by then. */
+/** Whether a follower has responded since the last check of the quorum, and has everything that was written by then. */
 function isKeepingUp({ progress, commitIndex, ownLog: { unconfirmed } }: RaftContext, node: string): boolean {
   const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
   if (known?.active !== true || unconfirmed === null) return false;
@@ -206,9 +206,9 @@ function withLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly 
   return nodes.reduce((best, node) => (match(node) > match(best) ? node : best));
 }
 
-function answerTo({ commitIndex }: RaftContext, by: Requester, outcome: Outcome): RaftEffect {
+function respondTo({ commitIndex }: RaftContext, by: Requester, outcome: Outcome): RaftEffect {
   const { node, incarnation, number } = by;
-  return { type: 'request.answered', origin: { node, incarnation }, number, index: commitIndex, outcome };
+  return { type: 'request.settled', origin: { node, incarnation }, number, index: commitIndex, outcome };
 }
 
 /** Appends a membership, which takes effect at once. */

@@ -27,7 +27,7 @@ export type OwnLog = {
 /**
  * How a leader sends its log to a follower, as in etcd. `probing`: it looks for the entry at which the logs diverge,
  * with one message at a time. `replicating`: the logs agree up to there, and entries leave without waiting for
- * answers. `snapshot`: the follower needs truncated entries, and receives a checkpoint instead.
+ * responses. `snapshot`: the follower needs truncated entries, and receives a checkpoint instead.
  */
 export type ReplicationState = 'probing' | 'replicating' | 'snapshot';
 
@@ -44,22 +44,22 @@ export type Progress = {
   readonly match: number;
   /** The first index to send next. Always above `match`. */
   readonly next: number;
-  /** The follower has not answered the latest probe or chunk, so the leader sends no other. */
+  /** The follower has not responded to the latest probe or chunk, so the leader sends no other. */
   readonly paused: boolean;
   /** Sent and unacknowledged messages, oldest first: the last index of each, and its bytes. */
   readonly inflight: readonly { readonly last: number; readonly bytes: number }[];
   /** The congestion window: fewer unacknowledged bytes than this allow another message. Null until a rejection sets it. */
   readonly windowBytes: number | null;
-  /** The follower has answered since the last check of the quorum. */
+  /** The follower has responded since the last check of the quorum. */
   readonly active: boolean;
-  /** The value of `active` at the last check of the quorum. The follower's next answer may still be on its way. */
+  /** The value of `active` at the last check of the quorum. The follower's next response may still be on its way. */
   readonly wasActive: boolean;
   /** How many more quorum checks the follower may miss while it catches up. See `graceAfterCheck`. */
   readonly grace: number;
   readonly due: Due;
   /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
   readonly quick: boolean;
-  /** The latest round of reads that the follower has answered. */
+  /** The latest round of reads that the follower has acknowledged. */
   readonly ackedRound: number;
   /** The latest round of reads that the follower has been sent. */
   readonly sentRound: number;
@@ -212,7 +212,7 @@ export type RaftContext = {
   readonly commitIndex: number;
   /** The latest term in which this node has let another candidate go first; null for none. */
   readonly deferredIn: number | null;
-  /** As a candidate: the answers of the voters. Otherwise empty. */
+  /** As a candidate: the responses of the voters. Otherwise empty. */
   readonly votes: { readonly [node: string]: boolean };
   /** As a candidate in the first election: the incarnation of each recovering voter that has granted its pre-vote. */
   readonly bootstrapVoters: { readonly [node: string]: number };

@@ -132,12 +132,12 @@ export function mayCampaign(context: RaftContext): boolean {
   return false;
 }
 
-/** Records the answer of a voter. */
-export function recordAnswer(
+/** Records the response of a voter. */
+export function recordVoteResponse(
   context: RaftContext,
   event: EventOf<RaftEvent, 'vote.response' | 'prevote.response'>,
 ): Patch {
-  // Each voter is asked once, so a second answer is a copy.
+  // Each voter is asked once, so a second response is a copy.
   if (Object.hasOwn(context.votes, event.from)) return {};
   if (event.nonce !== withNonce(context, {}).nonce) return {};
   const votes = { ...context.votes, [event.from]: event.granted };
@@ -163,7 +163,7 @@ export function hasMajority(context: RaftContext): boolean {
   return isRecovering(context) ? allVoters(membership).every(grants) : isQuorum(membership, grants);
 }
 
-/** Whether a majority may start a new cluster without the silent voters: no answer has shown an earlier term. */
+/** Whether a majority may start a new cluster without the silent voters: no response has shown an earlier term. */
 export function mayFoundCluster(context: RaftContext): boolean {
   return context.term === 0 && isQuorum(context.membership, (node) => hasGranted(context, node));
 }
@@ -250,18 +250,22 @@ function otherVoters({ settings, membership }: RaftContext): readonly string[] {
 }
 type RaftMessageBody = Extract<RaftEffect, { type: 'send' }>['message'];
 
-export function answerVote(context: RaftContext, event: RaftEvent, granted: boolean): readonly RaftEffect[] {
+export function respondToVote(
+  context: RaftContext,
+  event: RaftEvent,
+  granted: boolean,
+): readonly RaftEffect[] {
   const { from, type, nonce } = event as Ballot;
   const { term, snapshots } = context;
-  const answer = nonce === undefined ? { term, granted } : { term, granted, nonce };
+  const response = nonce === undefined ? { term, granted } : { term, granted, nonce };
   if (type === 'vote.request')
-    return [{ type: 'send', to: from, message: { type: 'vote.response', ...answer } }];
+    return [{ type: 'send', to: from, message: { type: 'vote.response', ...response } }];
   const recovery = granted && isRecovering(context) ? { recovering: snapshots.recovering } : {};
-  return [{ type: 'send', to: from, message: { type: 'prevote.response', ...answer, ...recovery } }];
+  return [{ type: 'send', to: from, message: { type: 'prevote.response', ...response, ...recovery } }];
 }
 
-/** The answers to messages of earlier terms. They contain the current term. */
-const ANSWER_TO_STALE: { readonly [by in RaftMessage['type']]?: (term: number) => RaftMessageBody } = {
+/** The responses to messages of earlier terms. They contain the current term. */
+const RESPONSE_TO_STALE: { readonly [by in RaftMessage['type']]?: (term: number) => RaftMessageBody } = {
   'append.request': (term) => ({
     type: 'append.response',
     term,
@@ -284,15 +288,17 @@ const ANSWER_TO_STALE: { readonly [by in RaftMessage['type']]?: (term: number) =
 };
 
 /** Tells a sender with an earlier term the current one. Otherwise it would send the message again. */
-export function answerWithTerm(
+export function respondWithTerm(
   context: RaftContext,
   event: EventOf<RaftEvent, 'message.stale'>,
 ): readonly RaftEffect[] {
   const { by } = event;
-  const answer = Object.hasOwn(ANSWER_TO_STALE, by) ? ANSWER_TO_STALE[by as RaftMessage['type']] : undefined;
-  if (answer === undefined) return [];
-  const message = answer(context.term);
-  // The sender may lead the current term by now, and count this answer in its check of the quorum.
+  const respond = Object.hasOwn(RESPONSE_TO_STALE, by)
+    ? RESPONSE_TO_STALE[by as RaftMessage['type']]
+    : undefined;
+  if (respond === undefined) return [];
+  const message = respond(context.term);
+  // The sender may lead the current term by now, and count this response in its check of the quorum.
   const isCounted = message.type === 'append.response' || message.type === 'snapshot.response';
   const { recovering } = context.snapshots;
   return [

@@ -85,15 +85,15 @@ export type AppendResponse = Header & {
    * that term. If the follower's log is shorter, term 0 and the index after its last entry.
    */
   readonly conflict: { readonly term: number; readonly index: number } | null;
-  /** The round of the request that this answers. */
+  /** The round of the request that this responds to. */
   readonly round: number;
   /** The follower's incarnation, if it has lost entries and does not have all of them again. */
   readonly recovering?: number;
 };
 
 /**
- * A candidate with an empty log sends its incarnation, and each answer repeats it. The candidate may have lost its disk,
- * and must not count late answers to an earlier incarnation. Left out otherwise.
+ * A candidate with an empty log sends its incarnation, and each response repeats it. The candidate may have lost its disk,
+ * and must not count late responses to an earlier incarnation. Left out otherwise.
  * @inline
  */
 type Nonce = { readonly nonce?: number };
@@ -158,7 +158,7 @@ export type SnapshotResponse = Header & {
   readonly next: string | null;
   /** The follower has the whole snapshot: its log and state are the leader's up to `index`. */
   readonly done: boolean;
-  /** The round of the request that this answers. */
+  /** The round of the request that this responds to. */
   readonly round: number;
   /** The follower's incarnation, if it has lost entries and does not have all of them again. */
   readonly recovering?: number;
@@ -265,7 +265,7 @@ export type RaftEvent =
   | { readonly type: 'election.timeout' }
   /** It is time for the next heartbeat. */
   | { readonly type: 'heartbeat.timeout' }
-  /** It is time for the leader to check that a majority has answered since the last check. */
+  /** It is time for the leader to check that a majority has responded since the last check. */
   | { readonly type: 'quorum.timeout' }
   /** It is time to send what waits for a larger batch. */
   | { readonly type: 'batch.timeout' }
@@ -320,7 +320,7 @@ export type QueuedRead = {
   readonly origin: Origin;
   /** The number of the request at its origin. */
   readonly number: number;
-  /** A change of members that changes nothing, and a transfer to the leader itself, are answered like reads. */
+  /** A change of members that changes nothing, and a transfer to the leader itself, are handled like reads. */
   readonly op: UnloggedOperation | AtMostOnceOperation;
   /** The size of a large value for which the node has capacity. */
   readonly bytes?: number;
@@ -332,7 +332,7 @@ export type QueuedRead = {
 export type RaftEffect =
   /** Send a message to the node `to`. */
   | { readonly type: 'send'; readonly to: string; readonly message: MessageBody }
-  /** Make this durable, and answer with `log.durable` if it has entries. Effects that depend on it wait. */
+  /** Make this durable, and respond with `log.durable` if it has entries. Effects that depend on it wait. */
   | {
       readonly type: 'persist';
       readonly hardState: HardState | null;
@@ -342,13 +342,13 @@ export type RaftEffect =
       readonly cluster?: string;
     }
   /**
-   * Write the applied state in the background, and answer with `checkpoint.durable` or `checkpoint.skipped`. When this
+   * Write the applied state in the background, and respond with `checkpoint.durable` or `checkpoint.skipped`. When this
    * effect is carried out, the entries up to `checkpoint.index` are applied, and no others.
    */
   | { readonly type: 'checkpoint'; readonly checkpoint: Checkpoint }
   /** Truncate the beginning of the log on disk, up to the entry at `through`, which is of `term`. */
   | { readonly type: 'compact'; readonly through: number; readonly term: number }
-  /** Send `to` the chunk of the checkpoint that follows the key `after`, or answer with `snapshot.unavailable`. */
+  /** Send `to` the chunk of the checkpoint that follows the key `after`, or respond with `snapshot.unavailable`. */
   | {
       readonly type: 'snapshot.send';
       readonly to: string;
@@ -385,9 +385,9 @@ export type RaftEffect =
   | { readonly type: 'apply'; readonly firstIndex: number; readonly entries: readonly Entry[] }
   /** Serve these reads from the applied state, which has reached at least `index`. */
   | { readonly type: 'reads.confirmed'; readonly index: number; readonly reads: readonly QueuedRead[] }
-  /** Answer an operator's request that does not enter the log. Most of these answers are refusals. */
+  /** Respond to an operator's request that does not enter the log. Most of these responses are refusals. */
   | {
-      readonly type: 'request.answered';
+      readonly type: 'request.settled';
       readonly origin: Incarnation;
       readonly number: number;
       readonly index: number;

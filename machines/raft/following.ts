@@ -115,7 +115,7 @@ export function acknowledge(context: RaftContext, event: AppendRequest): readonl
   const { term } = context;
   const index = event.prevIndex + event.entries.length;
   return [
-    answer(context, event, {
+    respond(context, event, {
       type: 'append.response',
       term,
       success: true,
@@ -133,7 +133,7 @@ export function reject(context: RaftContext, event: AppendRequest): readonly Raf
   const own = prevIndex <= lastIndex(log) ? termAt(log, prevIndex) : 0;
   const conflict = describeConflict(log, prevIndex, own);
   return [
-    answer(context, event, {
+    respond(context, event, {
       type: 'append.response',
       term,
       success: false,
@@ -144,7 +144,7 @@ export function reject(context: RaftContext, event: AppendRequest): readonly Raf
   ];
 }
 
-function answer(
+function respond(
   { snapshots: { recovering } }: RaftContext,
   event: AppendRequest,
   message: Omit<AppendResponse, 'from'>,

@@ -5,8 +5,8 @@ import { recoveringMembers } from './recovery.ts';
 import type { MembershipAt } from './types.ts';
 
 /**
- * Answers a `members` request, or a change or transfer that changes nothing. A leader adds how much of the log
- * each member has. The answer contains only a membership that is certain to stay.
+ * Responds to a `members` request, or a change or transfer that changes nothing. A leader adds how much of the log
+ * each member has. The response contains only a membership that is certain to stay.
  */
 export function membersReply(context: RaftContext, op: AdminOperation, appliedIndex: number): Outcome {
   const { memberships, leader } = context;

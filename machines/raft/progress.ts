@@ -6,7 +6,7 @@ import { REPEATED_BYTES } from './settings.ts';
 
 /**
  * What a leader knows of each follower, and which entries to send it next. As in etcd, the leader first finds the entry at
- * which the logs diverge, with one message at a time (`probing`). Then it sends without waiting for answers, up to a
+ * which the logs diverge, with one message at a time (`probing`). Then it sends without waiting for responses, up to a
  * limit of messages and bytes (`replicating`). `snapshot-sender.ts` has the third state.
  */
 
@@ -69,7 +69,7 @@ export function copyOf(progress: Progress): Draft {
   };
 }
 
-/** A copy in another state, which continues at `next` and waits for no answer. */
+/** A copy in another state, which continues at `next` and waits for no response. */
 export function enter(state: ReplicationState, before: Progress, next: number): Draft {
   const progress = copyOf(before);
   progress.state = state;
@@ -171,7 +171,7 @@ export function lacksNews(
   return next <= lastIndex(log) && mayPipeline(inflight, windowBytes, settings);
 }
 
-/** Whether the follower may get another message with entries before it has answered these. */
+/** Whether the follower may get another message with entries before it has responded to these. */
 function mayPipeline(
   inflight: Progress['inflight'],
   windowBytes: number | null,
@@ -219,12 +219,12 @@ function planPipeline(context: RaftContext, to: string, progress: Progress): Pla
   return { next, appends, inflight };
 }
 
-/** What a follower's answer says about it. Late, repeated and reordered answers do no harm. */
-export function learn(log: Log, before: Progress, answer: AppendResponse): Progress {
-  const ackedRound = Math.max(before.ackedRound, answer.round);
-  return answer.success
-    ? learnMatch(log, before, answer.index, ackedRound)
-    : learnMismatch(log, before, answer, ackedRound);
+/** What a follower's response says about it. Late, repeated and reordered responses do no harm. */
+export function learn(log: Log, before: Progress, response: AppendResponse): Progress {
+  const ackedRound = Math.max(before.ackedRound, response.round);
+  return response.success
+    ? learnMatch(log, before, response.index, ackedRound)
+    : learnMismatch(log, before, response, ackedRound);
 }
 
 /** The follower's log equals the leader's up to `index`, through entries or a snapshot. */
@@ -236,9 +236,9 @@ export function learnMatch(log: Log, before: Progress, index: number, ackedRound
   const { state, inflight } = before;
   const match = Math.max(before.match, index);
   const first = inflight[0];
-  // It answers a probe, or the oldest message with entries.
+  // It responds to a probe, or the oldest message with entries.
   const isAwaited = state === 'probing' || (first !== undefined && first.last <= match);
-  // Most answers to heartbeats and to new commit indexes say nothing new. Not copying the progress saves time.
+  // Most responses to heartbeats and to new commit indexes say nothing new. Not copying the progress saves time.
   const isKnown = match === before.match && ackedRound === before.ackedRound && before.active;
   if (isKnown && !isAwaited) return before;
   const hasNeededEntries = state === 'snapshot' && match >= log.base.index;
@@ -258,12 +258,12 @@ export function learnMatch(log: Log, before: Progress, index: number, ackedRound
   return progress;
 }
 
-function learnMismatch(log: Log, before: Progress, answer: AppendResponse, ackedRound: number): Progress {
-  const { index: rejected, conflict } = answer;
+function learnMismatch(log: Log, before: Progress, response: AppendResponse, ackedRound: number): Progress {
+  const { index: rejected, conflict } = response;
   const { state, match, next, recovery } = before;
-  // A recovering follower has less than its earlier incarnations acknowledged, perhaps in an answer that came late.
+  // A recovering follower has less than its earlier incarnations acknowledged, perhaps in a response that came late.
   const verified = recovery === null || match >= recovery.since ? match : 0;
-  // A follower never rejects an entry that it has: such an answer is to an earlier message.
+  // A follower never rejects an entry that it has: such a response is to an earlier message.
   const isOutdated =
     rejected <= verified || (state === 'probing' && rejected !== next - 1) || state === 'snapshot';
   const progress =
@@ -285,7 +285,7 @@ function learnMismatch(log: Log, before: Progress, answer: AppendResponse, acked
  *     leader    1  1  1  3  3  3  3
  *     follower  1  1  1  2  2
  *
- * The leader first assumes that the follower has entry 7. The follower answers that its log ends at 5, then that its
+ * The leader first assumes that the follower has entry 7. The follower reports that its log ends at 5, then that its
  * entries of term 2 begin at 4. The leader has no entry of term 2, so it tries 4: the logs agree up to 3, and the follower
  * truncates 4 and 5. If the leader had entries of term 2, the logs could agree up to the last of them.
  */

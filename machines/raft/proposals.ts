@@ -4,7 +4,7 @@ import type { Entry, Incarnation, RaftEvent } from './events.ts';
 import { append, entryAt, type Log, lastIndex } from './log.ts';
 
 /**
- * How client requests enter a leader's log, each of them once. Nodes repeat requests that get no answer, and networks
+ * How client requests enter a leader's log, each of them once. Nodes repeat requests that get no response, and networks
  * duplicate messages. Copies have the same origin and number.
  */
 

@@ -17,7 +17,7 @@ export function isLost(refusals: number, size: number): boolean {
  *     reached by a majority      7
  *
  * For match indexes this is the last entry that a majority has (paper section 5.3), and for rounds of reads the last
- * round that a majority has answered (thesis section 6.4).
+ * round that a majority has acknowledged (thesis section 6.4).
  *
  * @param reached one number for each voter, in any order; not empty
  */

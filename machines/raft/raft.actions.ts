@@ -27,7 +27,7 @@ export const raftActions = {
   retryPreVote: update(election.retryPreVote),
   loseCampaign: update(election.loseCampaign),
   startVote: update(election.startVote),
-  recordAnswer: update('vote.response', 'prevote.response', election.recordAnswer),
+  recordVoteResponse: update('vote.response', 'prevote.response', election.recordVoteResponse),
   recordVote: update('vote.request', election.recordVote),
   countStale: update((context) => election.countDropped(context, 'stale')),
   countDisruptive: update((context) => election.countDropped(context, 'disruptive')),
@@ -36,12 +36,12 @@ export const raftActions = {
   requestPreVotes: effects(election.requestPreVotes),
   requestVotes: effects(election.requestVotes),
   grant: effects('vote.request', 'prevote.request', (context, event) =>
-    election.answerVote(context, event, true),
+    election.respondToVote(context, event, true),
   ),
   refuse: effects('vote.request', 'prevote.request', (context, event) =>
-    election.answerVote(context, event, false),
+    election.respondToVote(context, event, false),
   ),
-  answerWithTerm: effects('message.stale', election.answerWithTerm),
+  respondWithTerm: effects('message.stale', election.respondWithTerm),
   announceLeader: effects(({ leader, term }) => [{ type: 'leader.changed', leader, term }]),
   announceNewLeader: effects(({ leader, term, decided }) =>
     decided.isNewLeader ? [{ type: 'leader.changed', leader, term }] : [],
@@ -85,7 +85,7 @@ export const raftActions = {
   persistCompaction: effects(checkpoints.persistCompaction),
 
   // Sending snapshots
-  recordSnapshotAnswer: update('snapshot.response', replication.recordSnapshotAnswer),
+  recordSnapshotResponse: update('snapshot.response', replication.recordSnapshotResponse),
   restartSnapshot: update('snapshot.unavailable', replication.restartSnapshot),
   sendChunks: effects(sender.sendChunks),
   endSnapshots: effects(sender.endSnapshots),
@@ -115,7 +115,7 @@ export const raftActions = {
   // Leadership transfer
   chooseTransferee: update('transfer.requested', changes.chooseTransferee),
   chooseSuccessor: update(changes.chooseSuccessor),
-  answerTransfer: effects('transfer.requested', changes.answerTransfer),
+  respondToTransfer: effects('transfer.requested', changes.respondToTransfer),
   forgetTransferee: update(() => ({ transferee: null })),
   sendCampaign: effects(({ term, transferee }) =>
     transferee === null

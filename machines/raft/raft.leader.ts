@@ -21,7 +21,7 @@ export const leader = {
   on: {
     'requests.proposed': { guard: 'isForThisTerm', actions: 'acceptRequests' },
     'append.response': { guard: 'isFromPeer', actions: ['recordAcknowledgement', 'reportRecovery'] },
-    'snapshot.response': { guard: 'isFromPeer', actions: ['recordSnapshotAnswer', 'reportRecovery'] },
+    'snapshot.response': { guard: 'isFromPeer', actions: ['recordSnapshotResponse', 'reportRecovery'] },
     'log.durable': {
       guard: 'isForThisTerm',
       actions: 'recordDurable',
@@ -55,7 +55,7 @@ export const leader = {
         actions: 'queueConfirmation',
         description: 'This node may have been deposed, so it confirms its leadership before responding.',
       },
-      { guard: 'isNewRequest', actions: ['recordRequest', 'answerTransfer'] },
+      { guard: 'isNewRequest', actions: ['recordRequest', 'respondToTransfer'] },
     ],
   },
   states: {

@@ -38,7 +38,7 @@ export const raftMachine = setup({
       actions: ['adoptTerm', 'persistHardState', 'announceLeader'],
       description: 'The node has seen a newer term, and becomes a follower in it (5.1).',
     },
-    'message.stale': { actions: ['countStale', 'answerWithTerm'] },
+    'message.stale': { actions: ['countStale', 'respondWithTerm'] },
     'append.request': [
       {
         guard: 'matchesLog',
@@ -199,7 +199,7 @@ export const raftMachine = setup({
           description: 'Asks whether it could win an election, before it starts a new term (thesis 9.6).',
           entry: ['startPreVote', 'requestPreVotes', 'setElectionTimer'],
           on: {
-            'prevote.response': { actions: 'recordAnswer' },
+            'prevote.response': { actions: 'recordVoteResponse' },
             'prevote.request': {
               guard: 'defersTo',
               target: '#raft.follower.waiting',
@@ -224,7 +224,7 @@ export const raftMachine = setup({
           description: 'Starts a new term, votes for itself, and asks the others for their votes (5.2).',
           entry: ['startVote', 'persistHardState', 'announceLeader', 'requestVotes', 'setElectionTimer'],
           on: {
-            'vote.response': { actions: 'recordAnswer' },
+            'vote.response': { actions: 'recordVoteResponse' },
             'election.timeout': {
               target: 'preVote',
               description: 'No candidate won in time, so the node starts over with a new random timeout.',

@@ -5,7 +5,7 @@ import { markQuick } from './progress.ts';
 import { countedMatch, counts, isRecovering } from './recovery.ts';
 
 /**
- * Linearizable reads without the log (ReadIndex, thesis section 6.4). The leader answers a read from its applied state,
+ * Linearizable reads without the log (ReadIndex, thesis section 6.4). The leader serves a read from its applied state,
  * after a majority has confirmed that it still leads. It asks for this in numbered rounds. Reads that arrive together
  * share a round, and every AppendEntries carries the number of the latest one. So a busy leader needs no extra messages.
  */
@@ -46,7 +46,7 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
       origin = read.origin;
       const { node } = origin;
       const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
-      // A follower with an old copy of its disk does not know that it has lost votes. Only its answers show it.
+      // A follower with an old copy of its disk does not know that it has lost votes. Only its responses show it.
       const isCounted = known !== undefined && countedMatch(commitIndex, known) > 0;
       isConfirmed = isQuorum(membership, (voter) => voter === settings.id || (isCounted && voter === node));
     }
@@ -70,7 +70,7 @@ export function pendingRound({ pending }: Reads): number {
   return pending[pending.length - 1]?.round ?? 0;
 }
 
-/** A majority has answered the oldest open round. So no other node led when its reads arrived. */
+/** A majority has responded to the oldest open round. So no other node led when its reads arrived. */
 export function majorityConfirmedRound(context: RaftContext): boolean {
   const first = context.reads.pending[0];
   return first !== undefined && first.round <= confirmedRound(context);
@@ -88,11 +88,11 @@ export function confirmReads(context: RaftContext): Partial<RaftContext> {
   };
 }
 
-/** The latest round that a majority has answered. */
+/** The latest round that a majority has acknowledged. */
 function confirmedRound({ reads, settings, membership, progress, commitIndex }: RaftContext): number {
-  const answered = (known: Progress) => (counts(commitIndex, known) ? known.ackedRound : 0);
+  const roundOf = (known: Progress) => (counts(commitIndex, known) ? known.ackedRound : 0);
   return reachedByQuorum(membership, (node) =>
-    node === settings.id ? reads.round : answered(progress[node] as Progress),
+    node === settings.id ? reads.round : roundOf(progress[node] as Progress),
   );
 }
 

@@ -22,7 +22,7 @@ import { copyOf, freshProgress } from './progress.ts';
  */
 
 type Patch = Partial<RaftContext>;
-/** The answers of a follower. Each can confirm a round of reads, so each says whether the follower is recovering. */
+/** The responses of a follower. Each can confirm a round of reads, so each says whether the follower is recovering. */
 type FollowerResponse = AppendResponse | SnapshotResponse;
 
 /** Whether this node has lost entries, or starts with an empty disk and does not know whether it has. */
@@ -124,7 +124,7 @@ export function beginReadmission(
   const log = append(context.log, [fence]);
   const recovery = { incarnation: recovering, since: lastIndex(log) };
   const progress = { ...freshProgress(log), snapshot: before.snapshot, recovery };
-  // In the first term of a cluster, a node that never answered before has only started late.
+  // In the first term of a cluster, a node that never responded before has only started late.
   const isLoss = isVoter(membership, from) && (before.match > 0 || term > 1);
   return {
     log,
@@ -134,13 +134,13 @@ export function beginReadmission(
 }
 
 /**
- * What an answer says about the recovery of a follower. A rejected entry that the follower had acknowledged raises the
- * suspicion that it has lost entries, unless the answer is late. So the leader's next message says what the follower had,
+ * What a response says about the recovery of a follower. A rejected entry that the follower had acknowledged raises the
+ * suspicion that it has lost entries, unless the response is late. So the leader's next message says what the follower had,
  * and the follower itself can tell.
  */
-export function learnRecovery(before: Progress, after: Progress, answer: AppendResponse): Progress {
+export function learnRecovery(before: Progress, after: Progress, response: AppendResponse): Progress {
   const { recovery, match } = before;
-  const { success, index, conflict, recovering = 0 } = answer;
+  const { success, index, conflict, recovering = 0 } = response;
   if (recovering !== 0) return after;
   if (isSettled(recovery)) {
     const isSuspicious = !success && conflict !== null && index <= match;
@@ -148,7 +148,7 @@ export function learnRecovery(before: Progress, after: Progress, answer: AppendR
   }
   const { incarnation, since } = recovery;
   if (!success || index < (incarnation === 0 ? match : since)) return after;
-  // The leader remembers the incarnation, so that a late answer of it starts no second recovery.
+  // The leader remembers the incarnation, so that a late response from it starts no second recovery.
   return withRecovery(after, incarnation === 0 ? null : { incarnation, since: 0 });
 }
 

@@ -131,7 +131,7 @@ export function successorHasWholeLog(context: RaftContext): boolean {
 
 /** Records how far a follower's log matches, and which round of reads it has confirmed. */
 export function recordAcknowledgement(context: RaftContext, event: AppendResponse): Patch {
-  invariant(event.term === context.term, 'a leader hears answers of its own term only', () => event);
+  invariant(event.term === context.term, 'a leader receives responses of its own term only', () => event);
   const before = progressOf(context, event.from);
   if (isNewRecovery(before, event)) return beginReadmission(context, before, event);
   const after = learnRecovery(before, learn(context.log, before, event), event);
@@ -141,7 +141,7 @@ export function recordAcknowledgement(context: RaftContext, event: AppendRespons
 const NOTHING_NEW: Patch = { decided: NOTHING_DECIDED };
 
 /** Records which chunk of a snapshot the follower needs next, or that it has the whole snapshot. */
-export function recordSnapshotAnswer(context: RaftContext, event: SnapshotResponse): Patch {
+export function recordSnapshotResponse(context: RaftContext, event: SnapshotResponse): Patch {
   const before = progressOf(context, event.from);
   if (isNewRecovery(before, event)) return beginReadmission(context, before, event);
   return withProgress(context, event.from, sender.learnChunk(context, before, event));
@@ -239,13 +239,13 @@ export function endBatch(context: RaftContext): Patch {
   return { progress: eachProgress(context, mark), decided: NOTHING_DECIDED };
 }
 
-/** CheckQuorum: whether a majority has answered since the last check (thesis section 6.2). */
+/** CheckQuorum: whether a majority has responded since the last check (thesis section 6.2). */
 export function hasActiveMajority({ settings, membership, progress, commitIndex }: RaftContext): boolean {
-  const hasAnswered = (known: Progress) => known.active && counts(commitIndex, known);
-  return isQuorum(membership, (node) => node === settings.id || hasAnswered(progress[node] as Progress));
+  const hasResponded = (known: Progress) => known.active && counts(commitIndex, known);
+  return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node] as Progress));
 }
 
-/** Starts the next check: from now on, each follower has to answer again, and the leader's disk has to confirm a write. */
+/** Starts the next check: from now on, each follower has to respond again, and the leader's disk has to confirm a write. */
 export function forgetActivity(context: RaftContext): Patch {
   const forget = (before: Progress) => {
     const progress = copyOf(before);

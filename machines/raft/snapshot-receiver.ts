@@ -122,17 +122,17 @@ export function restoreState(_context: RaftContext, { checkpoint }: SnapshotRequ
 
 /** Tells the leader that this node has the whole snapshot. */
 export function acknowledgeSnapshot(context: RaftContext, event: SnapshotRequest): readonly RaftEffect[] {
-  return [answer(context, event, null, true)];
+  return [respond(context, event, null, true)];
 }
 
 /** Tells the leader the last key that this node has. */
 export function askForChunk(context: RaftContext, event: SnapshotRequest): readonly RaftEffect[] {
   const { incoming } = context.snapshots;
   const isKnown = incoming !== null && isOf(incoming, event.checkpoint, context.term);
-  return [answer(context, event, isKnown ? incoming.after : null, false)];
+  return [respond(context, event, isKnown ? incoming.after : null, false)];
 }
 
-function answer(
+function respond(
   { term, snapshots: { recovering } }: RaftContext,
   { from, checkpoint, round }: SnapshotRequest,
   next: string | null,

@@ -6,8 +6,8 @@ import { pendingRound } from './reads.ts';
 
 /**
  * How a leader sends a snapshot (paper figure 13). A follower that needs truncated entries receives the latest durable
- * checkpoint in chunks, one at a time. The leader sends the next chunk when the follower has answered the last one, and
- * repeats an unanswered chunk with each heartbeat. The answer names the key after which to continue. So lost, repeated
+ * checkpoint in chunks, one at a time. The leader sends the next chunk when the follower has responded to the last one, and
+ * repeats an unacknowledged chunk with each heartbeat. The response names the key after which to continue. So lost, repeated
  * and late messages cost only time, and a follower that restarts continues where it was.
  */
 
@@ -45,21 +45,21 @@ function withSnapshot({ log, snapshots: { checkpoint } }: RaftContext, before: P
   return progress;
 }
 
-/** What the answer to a chunk says about the follower. An answer about another snapshot only shows that it is alive. */
-export function learnChunk(context: RaftContext, before: Progress, answer: SnapshotResponse): Progress {
-  const ackedRound = Math.max(before.ackedRound, answer.round);
-  if (answer.done) return learnMatch(context.log, before, answer.index, ackedRound);
+/** What the response to a chunk says about the follower. A response about another snapshot only shows that it is alive. */
+export function learnChunk(context: RaftContext, before: Progress, response: SnapshotResponse): Progress {
+  const ackedRound = Math.max(before.ackedRound, response.round);
+  if (response.done) return learnMatch(context.log, before, response.index, ackedRound);
   const progress = copyOf(before);
   progress.active = true;
   progress.ackedRound = ackedRound;
   const { snapshot } = before;
   const isOfThis =
     snapshot !== null &&
-    snapshot.checkpoint.index === answer.index &&
-    snapshot.checkpoint.term === answer.snapshotTerm;
-  // A repeated answer sends nothing. Otherwise each copy of it would lead to another chunk, and so to another answer.
-  if (!isOfThis || snapshot.after === answer.next) return progress;
-  progress.snapshot = { checkpoint: snapshot.checkpoint, after: answer.next };
+    snapshot.checkpoint.index === response.index &&
+    snapshot.checkpoint.term === response.snapshotTerm;
+  // A repeated response sends nothing. Otherwise each copy of it would lead to another chunk, and so to another response.
+  if (!isOfThis || snapshot.after === response.next) return progress;
+  progress.snapshot = { checkpoint: snapshot.checkpoint, after: response.next };
   progress.paused = false;
   return progress;
 }

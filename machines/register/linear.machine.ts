@@ -28,12 +28,12 @@ export type RegisterContext = {
 export type RegisterEvent = Operation;
 
 /** The outcome of the operation. There is exactly one for each event. */
-export type RegisterEffect = { readonly type: 'answer'; readonly outcome: Outcome };
+export type RegisterEffect = { readonly type: 'respond'; readonly outcome: Outcome };
 
 const { update, effects, guard } = chartActions<RegisterContext, RegisterEvent, RegisterEffect>();
 
-function answer(outcome: Outcome): readonly RegisterEffect[] {
-  return [{ type: 'answer', outcome }];
+function respond(outcome: Outcome): readonly RegisterEffect[] {
+  return [{ type: 'respond', outcome }];
 }
 
 export const linearRegisterMachine = setup({
@@ -41,25 +41,25 @@ export const linearRegisterMachine = setup({
   actions: {
     storeValue: update('write', (context, write) => overwrite(context, write, context.index)),
     storeTo: update('cas', (context, { to }) => overwrite(context, { value: to }, context.index)),
-    answerAbsent: effects(() => answer({ type: 'read_ok', value: null })),
-    answerRead: effects((context) =>
-      answer({ type: 'read_ok', value: viewOf(context), written: context.written }),
+    respondAbsent: effects(() => respond({ type: 'read_ok', value: null })),
+    respondWithValue: effects((context) =>
+      respond({ type: 'read_ok', value: viewOf(context), written: context.written }),
     ),
-    answerWritten: effects(() => answer({ type: 'write_ok' })),
-    answerSwapped: effects(() => answer({ type: 'cas_ok' })),
-    answerDeleted: effects(() => answer({ type: 'delete_ok' })),
+    respondWritten: effects(() => respond({ type: 'write_ok' })),
+    respondSwapped: effects(() => respond({ type: 'cas_ok' })),
+    respondDeleted: effects(() => respond({ type: 'delete_ok' })),
     clearValue: update(() => ABSENT),
-    answerChanged: effects('write', 'delete', ({ written }, { ifIndex }) => {
+    respondChanged: effects('write', 'delete', ({ written }, { ifIndex }) => {
       const has = written === 0 ? 'it does not exist' : `it was last written at index ${written}`;
       const wanted =
         ifIndex === 0 ? 'the key must not exist' : `the key must be last written at index ${ifIndex}`;
-      return answer({ type: 'error', code: ERROR.preconditionFailed, text: `${wanted}, but ${has}` });
+      return respond({ type: 'error', code: ERROR.preconditionFailed, text: `${wanted}, but ${has}` });
     }),
-    answerMissing: effects(() =>
-      answer({ type: 'error', code: ERROR.keyDoesNotExist, text: 'the key does not exist' }),
+    respondMissing: effects(() =>
+      respond({ type: 'error', code: ERROR.keyDoesNotExist, text: 'the key does not exist' }),
     ),
-    answerDifferent: effects('cas', (context, { from }) =>
-      answer({
+    respondDifferent: effects('cas', (context, { from }) =>
+      respond({
         type: 'error',
         code: ERROR.preconditionFailed,
         text: `expected ${excerpt(from, 60)}, but the value is ${excerpt(viewOf(context), 60)}`,
@@ -87,31 +87,34 @@ export const linearRegisterMachine = setup({
     absent: {
       description: 'Never written, or deleted. Reads as null.',
       on: {
-        read: { actions: 'answerAbsent' },
+        read: { actions: 'respondAbsent' },
         write: [
-          { guard: 'hasChanged', actions: 'answerChanged' },
-          { target: 'present', actions: ['storeValue', 'answerWritten'] },
+          { guard: 'hasChanged', actions: 'respondChanged' },
+          { target: 'present', actions: ['storeValue', 'respondWritten'] },
         ],
-        delete: [{ guard: 'hasChanged', actions: 'answerChanged' }, { actions: 'answerDeleted' }],
+        delete: [{ guard: 'hasChanged', actions: 'respondChanged' }, { actions: 'respondDeleted' }],
         cas: [
-          { guard: 'createsIfMissing', target: 'present', actions: ['storeTo', 'answerSwapped'] },
-          { actions: 'answerMissing' },
+          { guard: 'createsIfMissing', target: 'present', actions: ['storeTo', 'respondSwapped'] },
+          { actions: 'respondMissing' },
         ],
       },
     },
     present: {
       description: 'Has a value, which may be null.',
       on: {
-        read: { actions: 'answerRead' },
+        read: { actions: 'respondWithValue' },
         write: [
-          { guard: 'hasChanged', actions: 'answerChanged' },
-          { actions: ['storeValue', 'answerWritten'] },
+          { guard: 'hasChanged', actions: 'respondChanged' },
+          { actions: ['storeValue', 'respondWritten'] },
         ],
         delete: [
-          { guard: 'hasChanged', actions: 'answerChanged' },
-          { target: 'absent', actions: ['clearValue', 'answerDeleted'] },
+          { guard: 'hasChanged', actions: 'respondChanged' },
+          { target: 'absent', actions: ['clearValue', 'respondDeleted'] },
         ],
-        cas: [{ guard: 'holdsFrom', actions: ['storeTo', 'answerSwapped'] }, { actions: 'answerDifferent' }],
+        cas: [
+          { guard: 'holdsFrom', actions: ['storeTo', 'respondSwapped'] },
+          { actions: 'respondDifferent' },
+        ],
       },
     },
   },

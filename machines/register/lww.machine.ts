@@ -30,7 +30,7 @@ export type LwwOutcome =
 
 export type LwwEffect =
   /** Exactly one for `entry.put` and `entry.read`, none for `entry.merged`. */
-  | { readonly type: 'answer'; readonly outcome: LwwOutcome }
+  | { readonly type: 'respond'; readonly outcome: LwwOutcome }
   /** The key has another entry, which the other nodes need. */
   | { readonly type: 'entry.changed'; readonly entry: LwwEntry };
 
@@ -43,11 +43,11 @@ export const lwwRegisterMachine = setup({
     announceEntry: effects('entry.put', 'entry.merged', (_context, { entry }) => [
       { type: 'entry.changed', entry },
     ]),
-    answerStamped: effects('entry.put', (_context, { entry }) => [
-      { type: 'answer', outcome: { type: 'stamped', ts: entry.ts } },
+    respondStamped: effects('entry.put', (_context, { entry }) => [
+      { type: 'respond', outcome: { type: 'stamped', ts: entry.ts } },
     ]),
-    answerEntry: effects('entry.read', ({ entry }) => [{ type: 'answer', outcome: found(entry) }]),
-    answerMissing: effects('entry.read', () => [{ type: 'answer', outcome: { type: 'missing' } }]),
+    respondWithEntry: effects('entry.read', ({ entry }) => [{ type: 'respond', outcome: found(entry) }]),
+    respondMissing: effects('entry.read', () => [{ type: 'respond', outcome: { type: 'missing' } }]),
   },
   guards: {
     outranks: guard(
@@ -64,15 +64,15 @@ export const lwwRegisterMachine = setup({
   initial: 'absent',
   on: {
     'entry.put': [
-      { guard: 'outranks', target: '.weighing', actions: ['keepEntry', 'answerStamped', 'announceEntry'] },
-      { actions: 'answerStamped' },
+      { guard: 'outranks', target: '.weighing', actions: ['keepEntry', 'respondStamped', 'announceEntry'] },
+      { actions: 'respondStamped' },
     ],
     'entry.merged': { guard: 'outranks', target: '.weighing', actions: ['keepEntry', 'announceEntry'] },
   },
   states: {
     absent: {
       description: 'This node has no entry for the key.',
-      on: { 'entry.read': { actions: 'answerMissing' } },
+      on: { 'entry.read': { actions: 'respondMissing' } },
     },
     weighing: {
       description: 'A transient state: a new entry has won, and its kind determines the next state.',
@@ -80,11 +80,11 @@ export const lwwRegisterMachine = setup({
     },
     live: {
       description: 'The latest entry is a write.',
-      on: { 'entry.read': { actions: 'answerEntry' } },
+      on: { 'entry.read': { actions: 'respondWithEntry' } },
     },
     deleted: {
       description: 'The latest entry is a deletion (a tombstone), which rejects earlier writes.',
-      on: { 'entry.read': { actions: 'answerMissing' } },
+      on: { 'entry.read': { actions: 'respondMissing' } },
     },
   },
 });

@@ -51,7 +51,7 @@ export type SiblingsOutcome =
 
 export type SiblingsEffect =
   /** Exactly one for a write, deletion or read, none for a merge. */
-  | { readonly type: 'answer'; readonly outcome: SiblingsOutcome }
+  | { readonly type: 'respond'; readonly outcome: SiblingsOutcome }
   /** The key has other versions, which the other nodes need. */
   | { readonly type: 'versions.changed'; readonly versions: Versions }
   /** This node has used the event number above its floor, so the floor must rise (owner.ts). */
@@ -78,9 +78,11 @@ export const siblingsRegisterMachine = setup({
       { type: 'versions.changed', versions },
       ...(vc === null ? [] : [{ type: 'number.spent' as const }]),
     ]),
-    answerVector: effects(({ vc }) => [{ type: 'answer', outcome: { type: 'versioned', vc: vc ?? [] } }]),
-    answerSiblings: effects(({ versions }) => [
-      { type: 'answer', outcome: { type: 'siblings', values: read(versions) } },
+    respondWithVector: effects(({ vc }) => [
+      { type: 'respond', outcome: { type: 'versioned', vc: vc ?? [] } },
+    ]),
+    respondWithSiblings: effects(({ versions }) => [
+      { type: 'respond', outcome: { type: 'siblings', values: read(versions) } },
     ]),
   },
   guards: {
@@ -97,17 +99,20 @@ export const siblingsRegisterMachine = setup({
   context: { versions: NO_VERSIONS, vc: null },
   initial: 'absent',
   on: {
-    'version.write': { target: '.weighing', actions: ['writeVersion', 'answerVector', 'announceVersions'] },
+    'version.write': {
+      target: '.weighing',
+      actions: ['writeVersion', 'respondWithVector', 'announceVersions'],
+    },
     'version.delete': {
       target: '.weighing',
-      actions: ['removeVersions', 'answerVector', 'announceVersions'],
+      actions: ['removeVersions', 'respondWithVector', 'announceVersions'],
     },
     'versions.merged': {
       guard: 'isNews',
       target: '.weighing',
       actions: ['mergeVersions', 'announceVersions'],
     },
-    'versions.read': { actions: 'answerSiblings' },
+    'versions.read': { actions: 'respondWithSiblings' },
   },
   states: {
     absent: { description: 'This node has no version of the key. A read returns no values.' },

@@ -4,7 +4,7 @@ import type { Submission } from './events.ts';
 /** How a request is handled: a read is not logged, a write is, and an admin change is sent only once. */
 export type RequestKind = 'read' | 'write' | 'admin';
 
-/** A request without an answer. */
+/** A request without a response. */
 export type OpenRequest = Submission & {
   /** The highest log index at which the leader has served this read, if all were too early. */
   readonly reachedIndex?: number;
@@ -25,9 +25,9 @@ export type RequestContext = {
   readonly kind: RequestKind;
   /** The number of the first request; the others follow. A node numbers its requests from 1 after each start. */
   readonly first: number;
-  /** In the order of their numbers; null for a request that has its answer. */
+  /** In the order of their numbers; null for a request that has its response. */
   readonly requests: readonly (OpenRequest | null)[];
-  /** How many requests have no answer yet. */
+  /** How many requests have no response yet. */
   readonly open: number;
   /** When the requests arrived. */
   readonly sinceMs: number;

@@ -1,4 +1,4 @@
-import type { ClientAnswer, ClientRequest } from '../maelstrom/events.ts';
+import type { ClientRequest, ClientResponse } from '../maelstrom/events.ts';
 import type {
   ActorOperation,
   AdminOperation,
@@ -39,7 +39,7 @@ export type Result = ForwardedOutcome & {
 
 /** What can happen to requests that wait for their outcome. Times are this node's monotonic clock, in milliseconds. */
 export type RequestEvent =
-  /** The requests are to be sent to the leader: it is a new one, or it has not answered in time. */
+  /** The requests are to be sent to the leader: it is a new one, or it has not responded in time. */
   | { readonly type: 'forward.due'; readonly nowMs: number }
   /** Outcomes of some of the requests, at most one for each, reported by the node `servedBy`. */
   | {
@@ -55,11 +55,11 @@ export type RequestEvent =
   | { readonly type: 'node.failed'; readonly text: string };
 
 export type RequestEffect =
-  /** Send all requests that have no answer yet to the leader. */
+  /** Send all requests that have no response yet to the leader. */
   | { readonly type: 'forward' }
-  /** Answer clients. */
-  | { readonly type: 'answer'; readonly answers: readonly ClientAnswer[] }
+  /** Respond to clients. */
+  | { readonly type: 'respond'; readonly responses: readonly ClientResponse[] }
   /** Read again: the value is large, and `bytes` says how large. */
   | { readonly type: 'reads.postponed'; readonly reads: readonly Submission[] }
   /** Pass outcomes to the reads by token that wait for them. */
-  | { readonly type: 'reads.answered'; readonly reads: readonly SettledRead[] };
+  | { readonly type: 'reads.settled'; readonly reads: readonly SettledRead[] };

@@ -1,22 +1,22 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { answerAll, answerSome, removeAnswered, reportsAll } from './answers.ts';
 import { createRequestContext, type RequestContext, type RequestInput } from './context.ts';
 import type { RequestEffect, RequestEvent } from './events.ts';
+import { removeSettled, reportsAll, respondToAll, respondToSome } from './responses.ts';
 
 /**
  * The life cycle of a client's request at the node that received it. The chart decides which errors are definite: the client
  * hears "refused" only if no log can contain its request. After a write was forwarded, no later event can show that:
  * the network may carry two copies, and a leader that refuses one may have appended the other.
  *
- * Requests of one kind that arrive together share one chart, because one message carries them. Each has its own answer.
+ * Requests of one kind that arrive together share one chart, because one message carries them. Each has its own response.
  */
 const { update, effects, guard } = chartActions<RequestContext, RequestEvent, RequestEffect>();
 
 /** Requests leave the chart as their outcomes arrive; with the last one it ends. */
 const OUTCOMES = [
-  { guard: 'reportsAll', target: 'answered', actions: 'answerSome' },
-  { actions: ['answerSome', 'removeAnswered'] },
+  { guard: 'reportsAll', target: 'responded', actions: 'respondToSome' },
+  { actions: ['respondToSome', 'removeSettled'] },
 ] as const;
 
 export const requestMachine = setup({
@@ -28,14 +28,14 @@ export const requestMachine = setup({
   },
   actions: {
     recordForward: update('forward.due', (_context, { nowMs }) => ({ forwardedMs: nowMs })),
-    removeAnswered: update('outcomes.received', removeAnswered),
+    removeSettled: update('outcomes.received', removeSettled),
     forward: effects(() => [{ type: 'forward' }]),
-    answerSome: effects('outcomes.received', answerSome),
+    respondToSome: effects('outcomes.received', respondToSome),
     refuse: effects('deadline.passed', 'queue.full', 'node.failed', (context, event) =>
-      answerAll(context, event, true),
+      respondToAll(context, event, true),
     ),
     reportUnknown: effects('deadline.passed', 'node.failed', (context, event) =>
-      answerAll(context, event, false),
+      respondToAll(context, event, false),
     ),
   },
   guards: {
@@ -43,7 +43,7 @@ export const requestMachine = setup({
     isRead: guard(({ kind }) => kind === 'read'),
     /** The requests are deduplicated, so they are safe to resend. Admin requests are not. */
     isRepeatable: guard(({ kind }) => kind !== 'admin'),
-    /** With these outcomes every request has its answer. */
+    /** With these outcomes every request has its response. */
     reportsAll: guard('outcomes.received', reportsAll),
   },
 }).createMachine({
@@ -74,7 +74,10 @@ export const requestMachine = setup({
         'node.failed': { target: 'unknown', actions: 'reportUnknown' },
       },
     },
-    answered: { type: 'final', description: 'The client has received the outcome that the leader reported.' },
+    responded: {
+      type: 'final',
+      description: 'The client has received the outcome that the leader reported.',
+    },
     refused: {
       type: 'final',
       description:

@@ -5,7 +5,7 @@ import { ERROR, type Outcome, type RywOutcome } from '../operations.ts';
 
 /**
  * One read that must not return an older state than its client has seen (the token). A follower that has applied this
- * index answers from its own state. A follower that is behind waits a little, and then forwards the read to the
+ * index responds from its own state. A follower that is behind waits a little, and then forwards the read to the
  * leader. The leader serves it after a majority has confirmed that it leads (ReadIndex, thesis section 6.4), and from
  * a state that has reached the token.
  *
@@ -15,7 +15,7 @@ export type RywReadContext = {
   /** The name of this node. */
   readonly id: string;
   readonly key: Json;
-  /** The answer must not be older than this index. */
+  /** The response must not be older than this index. */
   readonly token: number;
   readonly preferFollower: boolean;
   /** When the request arrived, by this node's monotonic clock. */
@@ -47,7 +47,7 @@ export type RywReadEvent =
   | { readonly type: 'leader.changed'; readonly leads: boolean }
   /** The outcome of the read at the leader. */
   | {
-      readonly type: 'leader.answered';
+      readonly type: 'leader.responded';
       readonly outcome: Outcome;
       readonly index: number | null;
       readonly servedBy: string | null;
@@ -61,25 +61,25 @@ export type RywReadEffect =
   | { readonly type: 'serve'; readonly key: Json; readonly waitedMs: number }
   /** Forward the read to the leader, which must have applied `minIndex`. */
   | { readonly type: 'redirect'; readonly key: Json; readonly minIndex: number; readonly sinceMs: number }
-  /** Answer the client. */
-  | { readonly type: 'answer'; readonly outcome: NonNullable<RywReadContext['outcome']> }
+  /** Respond to the client. */
+  | { readonly type: 'respond'; readonly outcome: NonNullable<RywReadContext['outcome']> }
   /** Start the timer, whose event comes after `ms` milliseconds. */
   | { readonly type: 'timer.set'; readonly timer: 'wait'; readonly ms: number }
   /** Stop the timer. */
   | { readonly type: 'timer.clear'; readonly timer: 'wait' };
 
-type Answered = Extract<RywReadEvent, { type: 'leader.answered' }>;
+type ResponseEvent = Extract<RywReadEvent, { type: 'leader.responded' }>;
 
 function createContext({ input }: { input: RywReadInput }): RywReadContext {
   return { ...input, remembers: true, outcome: null, waitedMs: 0 };
 }
 
 /** The outcome for the client. If this node leads, it has served the read itself. */
-function outcomeOf(context: RywReadContext, event: Answered): NonNullable<RywReadContext['outcome']> {
+function outcomeOf(context: RywReadContext, event: ResponseEvent): NonNullable<RywReadContext['outcome']> {
   const { outcome, index, servedBy, nowMs } = event;
   if (outcome.type === 'error') return outcome;
   if (outcome.type !== 'read_ok' || index === null || servedBy === null) {
-    return { type: 'error', code: ERROR.crash, text: `a read was answered with ${outcome.type}` };
+    return { type: 'error', code: ERROR.crash, text: `a read returned ${outcome.type}` };
   }
   const served = { ...outcome, type: 'ryw_read_ok', servedBy, index } as const;
   if (servedBy === context.id) return { ...served, waitedMs: elapsed(context, nowMs), reason: null };
@@ -106,10 +106,10 @@ export const rywReadMachine = setup({
       appliedIndex: index,
       waitedMs: elapsed(context, nowMs),
     })),
-    takeAnswer: update('leader.answered', (context, event) => ({ outcome: outcomeOf(context, event) })),
+    takeResponse: update('leader.responded', (context, event) => ({ outcome: outcomeOf(context, event) })),
     serve: effects(({ key, waitedMs }) => [{ type: 'serve', key, waitedMs }]),
     redirect: effects(({ key, token, sinceMs }) => [{ type: 'redirect', key, minIndex: token, sinceMs }]),
-    answer: effects(({ outcome }) => (outcome === null ? [] : [{ type: 'answer', outcome }])),
+    respond: effects(({ outcome }) => (outcome === null ? [] : [{ type: 'respond', outcome }])),
     setWaitTimer: effects(({ waitMs }) => [{ type: 'timer.set', timer: 'wait', ms: waitMs }]),
     clearWaitTimer: effects(() => [{ type: 'timer.clear', timer: 'wait' }]),
   },
@@ -126,7 +126,7 @@ export const rywReadMachine = setup({
     /** This node has become the leader. */
     leadsNow: guard('leader.changed', (_context, { leads }) => leads),
     /** The leader could not serve the read. */
-    isError: guard('leader.answered', (context, event) => outcomeOf(context, event).type === 'error'),
+    isError: guard('leader.responded', (context, event) => outcomeOf(context, event).type === 'error'),
   },
 }).createMachine({
   id: 'ryw-read',
@@ -142,7 +142,7 @@ export const rywReadMachine = setup({
     applied: {},
     'leader.changed': {},
     'wait.timeout': {},
-    'leader.answered': {},
+    'leader.responded': {},
   },
   states: {
     checking: {
@@ -179,13 +179,13 @@ export const rywReadMachine = setup({
       description: 'The leader serves the read: confirmed by a majority, and not older than the token.',
       entry: 'redirect',
       on: {
-        'leader.answered': [
-          { guard: 'isError', target: 'failed', actions: ['takeAnswer', 'answer'] },
-          { target: 'done', actions: ['takeAnswer', 'answer'] },
+        'leader.responded': [
+          { guard: 'isError', target: 'failed', actions: ['takeResponse', 'respond'] },
+          { target: 'done', actions: ['takeResponse', 'respond'] },
         ],
       },
     },
-    done: { type: 'final', description: 'Answered with a value.' },
-    failed: { type: 'final', description: 'Answered with an error, or dropped at the end of input.' },
+    done: { type: 'final', description: 'Completed with a value.' },
+    failed: { type: 'final', description: 'Completed with an error, or dropped at the end of input.' },
   },
 });

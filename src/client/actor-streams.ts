@@ -2,12 +2,12 @@ import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Su
 import type { Json } from '../../machines/json.ts';
 import { RICH_JSON, revive } from '../wire/rich-json.ts';
 import { DELTA_JSON, type DeltaBase, expandSnapshot } from '../wire/snapshot-deltas.ts';
-import { refusal } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
+import { refusal } from './responses.ts';
 import { eventsFrom, failureOf, RenewalGrace } from './stream.ts';
 import { AT_ONCE } from './watch.ts';
 

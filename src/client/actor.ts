@@ -303,7 +303,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     const sent = turn?.then(() => ended) ?? ended;
     this.#sent = sent;
     try {
-      // Only this line waits for the answer, so that the stack of an error leads to the caller.
+      // Only this line waits for the response, so that the stack of an error leads to the caller.
       const { body } = await perform(this.#connection, request, options, turn);
       if (this.#sent === sent) this.#sent = null;
       return new ActorSnapshot<M>(body as never);

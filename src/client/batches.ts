@@ -1,16 +1,16 @@
 import type { Json } from '../../machines/json.ts';
-import { type Answer, answerOf } from './answers.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
+import { type Answer, answerOf } from './responses.ts';
 
-/** The answer to one attempt, or the error of `fetch`. */
+/** The response to one attempt, or the error of `fetch`. */
 export type Exchanged = Answer | { readonly error: unknown };
 
 type Call = {
   readonly node: ClusterNode;
   readonly request: Request;
-  /** Null when the caller has its answer, or waits no longer. */
+  /** Null when the caller has its response, or waits no longer. */
   done: ((result: Exchanged) => void) | null;
   /** Ends the HTTP request that carries the call, if no other call needs it. */
   leave: (() => void) | null;
@@ -46,7 +46,7 @@ export class Batches {
   /**
    * Sends a request to one node, once.
    * @param mayShare whether it may be part of a batch
-   * @returns a function that gives up on the answer
+   * @returns a function that gives up on the response
    */
   exchange(node: ClusterNode, request: Request, mayShare: boolean, done: Call['done']): () => void {
     const call: Call = { node, request, done, leave: null };

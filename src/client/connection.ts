@@ -19,7 +19,7 @@ export class Connection {
   readonly batches = new Batches((node, request, signal) => this.send(node, request, signal));
   /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
   readonly onClose = new Set<() => void>();
-  /** The mode of the conflict store, once an answer has named it. Null for other stores. */
+  /** The mode of the conflict store, once a response has named it. Null for other stores. */
   mode: string | null = null;
   readonly #closing = new AbortController();
   readonly #id = Array.from({ length: 4 }, () => randomBits().toString(36)).join('');
@@ -27,7 +27,7 @@ export class Connection {
   #oldestWrite = 1;
   /** The numbers of the writes without an outcome. */
   readonly #openWrites = new Set<number>();
-  /** The chart of the session. It has the highest index that any answer has shown. */
+  /** The chart of the session. It has the highest index that any response has shown. */
   readonly session = createActor(sessionMachine).start();
   /** The inbox of the session. */
   readonly #shown = new Subject<SessionEvent>();
@@ -46,7 +46,7 @@ export class Connection {
     return this.session.getSnapshot().context.shownIndex;
   }
 
-  /** Remembers an index that an answer has shown. */
+  /** Remembers an index that a response has shown. */
   saw(index: number): void {
     this.#shown.next({ type: 'index.shown', index });
   }
@@ -94,9 +94,9 @@ export class Connection {
       },
       ...(body === undefined ? {} : { body }),
       ...(credentials === undefined ? {} : { credentials }),
-      // Browsers could answer from their cache. The types of Node do not know this option.
+      // Browsers could respond from their cache. The types of Node do not know this option.
       cache: 'no-store',
-      // A redirect can turn a write into a read, whose answer would look like a success.
+      // A redirect can turn a write into a read, whose response would look like a success.
       redirect: method === 'GET' ? 'follow' : 'manual',
       signal,
     } as const;
@@ -120,7 +120,7 @@ export class Connection {
       this.send(node, { type: 'health', key: '', method: 'GET', path: '/health' }, controller.signal)
         .then((response) => response.json() as Promise<{ readonly role?: string }>)
         .then(({ role }) => role === 'leader' && this.nodes.prefer(node))
-        // The client stays with a node that answers.
+        // The client stays with a node that responds.
         .catch(() => {})
         .finally(() => {
           cancel();

@@ -1,10 +1,10 @@
-import type { Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { CALL_OPTIONS, checkOptionNames, LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
+import type { Reply } from './responses.ts';
 
 export type LeaseOptions = ChangeOptions & {
   /** How long the lease lasts after its latest renewal, in milliseconds: at least 2,000, and 10,000 by default. */
@@ -38,7 +38,7 @@ export class Lease {
     const request = { type: 'lease', key: '', method: 'POST', path: '/leases', body, isAlone: true } as const;
     const { id } = (await perform(connection, request, call)).body as { readonly id: string };
     const lease = new Lease(connection, id, ttlMs);
-    // With the caller's key, the answer may be that of a much earlier grant.
+    // With the caller's key, the response may be that of a much earlier grant.
     const isFresh = call.idempotencyKey === undefined && nowMs() - sentMs < ttlMs / RENEWALS_PER_TTL;
     // On a slow cluster, the second renewal would come too late if it waited for the first.
     if (keepAlive) lease.#keepAlive();

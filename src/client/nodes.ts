@@ -8,7 +8,7 @@ const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1000;
 
 /**
- * Remembers which nodes answer. All requests go to one node until it fails. Then they go to the next one that has not
+ * Remembers which nodes respond. All requests go to one node until it fails. Then they go to the next one that has not
  * failed recently.
  */
 export class Nodes {
@@ -33,7 +33,7 @@ export class Nodes {
     });
   }
 
-  /** The current node, while it answers. If all have failed, it is the one that may be asked first. */
+  /** The current node, while it responds. If all have failed, it is the one that may be asked first. */
   choose(now: number): ClusterNode {
     if (this.#current.readyAtMs <= now) return this.#current;
     const position = this.all.indexOf(this.#current);

@@ -1,12 +1,12 @@
 import { escapeKey } from '../../machines/json.ts';
 import { aborts } from './abort.ts';
-import { classify, type Failure, MODE, type Reply, unanswered } from './answers.ts';
 import type { Exchanged } from './batches.ts';
 import type { Connection } from './connection.ts';
 import { checkDeadline } from './options.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
+import { classify, type Failure, MODE, type Reply, unanswered } from './responses.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
@@ -145,7 +145,7 @@ export async function perform(
         mayBeApplied ||= request.method !== 'GET';
         if (isUnrepeatable && !call.signal?.aborted) nodes.failed(node, startedAtMs);
         // The reason of an earlier failure says more than that the last attempt was aborted.
-        last ??= { node: node.url, failure: silence(request, 'no answer') };
+        last ??= { node: node.url, failure: silence(request, 'no response') };
         break;
       }
       const result =

@@ -1,9 +1,9 @@
-import { INDEX, type Reply } from './answers.ts';
 import type { Connection } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
+import { INDEX, type Reply } from './responses.ts';
 
 /** A key with its value. */
 export type Entry<T> = {

@@ -1,4 +1,4 @@
-/** A request that any node of the cluster can answer. */
+/** A request that any node of the cluster can serve. */
 export type Request = {
   /** The name of the operation, for errors: `put`, `get` … */
   readonly type: string;

@@ -12,12 +12,12 @@ import {
   timeout,
 } from 'rxjs';
 import { abortable } from './abort.ts';
-import { answerOf, type Failure, refusal, unanswered } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
+import { answerOf, type Failure, refusal, unanswered } from './responses.ts';
 import type { Demand } from './watch.ts';
 
 /** The server-sent events of one index. A transaction has several, and only its last one has an id. */
@@ -48,7 +48,7 @@ export class RenewalGrace {
 }
 
 /**
- * Follows a stream of events. When it breaks, it continues after the last event at any node that answers, for as long as
+ * Follows a stream of events. When it breaks, it continues after the last event at any node that responds, for as long as
  * that takes.
  * @param after the index or cursor after which the events begin
  * @returns the events. They fail with `RequestFailed` when the nodes refuse the request; with status 410 when the nodes no
@@ -65,7 +65,7 @@ export function follow(
     const nodes = new Nodes(connection.urls);
     /** How often a node has said that it no longer has the events after `cursor`. */
     let misses = 0;
-    /** The nodes that were asked since the first of those answers. */
+    /** The nodes that were asked since the first of those responses. */
     const asked = new Set<string>();
     let cursor = String(after);
     let attempts = 0;
@@ -109,7 +109,7 @@ export function follow(
   });
 }
 
-/** A node or a proxy has answered with something other than a stream. */
+/** A node or a proxy has responded with something other than a stream. */
 class Refused {
   readonly failure: Failure;
 

@@ -1,8 +1,8 @@
-import { INDEX } from './answers.ts';
 import type { Connection } from './connection.ts';
 import { type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ReadOptions } from './reads.ts';
 import { inBrief } from './request-failed.ts';
+import { INDEX } from './responses.ts';
 
 export type Keys = { readonly key: string } | { readonly prefix: string };
 

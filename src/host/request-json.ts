@@ -15,7 +15,7 @@ export type JsonAnswer = { readonly status: number; readonly body: unknown };
 /**
  * Sends one request to the HTTP interface of a node. Unlike `fetch`, it accepts certificates of a private CA.
  * @returns the answer, as soon as its headers are there
- * @throws Error when no answer comes; the message says why
+ * @throws Error when no response comes; the message says why
  */
 export async function openRequest(
   url: string,

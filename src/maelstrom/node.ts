@@ -149,7 +149,7 @@ export class Node {
       this.#streams,
     );
     this.#core = core;
-    listen(core.answers, (answers) => this.#io.inbox.next({ type: 'answers.ready', answers }));
+    listen(core.responses, (responses) => this.#io.inbox.next({ type: 'responses.ready', responses }));
     listen(core.replica.failures, (failure) => this.#fail(failure));
     core.start();
   }

@@ -67,8 +67,8 @@ export class Member implements NodeCore {
     return this.#identity.id;
   }
 
-  get answers(): Replica['answers'] {
-    return this.replica.answers;
+  get responses(): Replica['responses'] {
+    return this.replica.responses;
   }
 
   submit(requests: readonly ClientRequest[]): void {

@@ -1,8 +1,8 @@
 import { Subject } from 'rxjs';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 import type {
-  ClientAnswer,
   ClientRequest,
+  ClientResponse,
   NodeMessage,
   RawMessage,
 } from '../../machines/maelstrom/events.ts';
@@ -90,7 +90,7 @@ export type ReplicaOptions = {
  * The interface through which the Maelstrom I/O layer drives a node. Implemented by `Member`, and by `ClusterNode`,
  * which adds durable actors.
  */
-export type NodeCore = Pick<Replica, 'answers' | 'start' | 'submit' | 'endTurn'> & {
+export type NodeCore = Pick<Replica, 'responses' | 'start' | 'submit' | 'endTurn'> & {
   readonly replica: Replica;
   /** Only the core of a user's protocol gets raw messages. */
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void;
@@ -161,7 +161,7 @@ export class Streams {
 /** The part of a node that stores and replicates a workload's data. It is created once the node knows its id. */
 export type Replica = {
   readonly kind: 'raft' | 'conflict store' | 'protocol';
-  readonly answers: Subject<readonly ClientAnswer[]>;
+  readonly responses: Subject<readonly ClientResponse[]>;
   /** Emits once if the disk fails. By then all pending requests have been answered and the replica has stopped. */
   readonly failures: Subject<DiskFailure>;
   /** True in a single-node cluster. */

@@ -6,7 +6,7 @@ import type { Stepper } from './step.ts';
  * How events pass between actors: `emit` puts them on an RxJS subject, and `listen` takes them from it.
  *
  * RxJS catches the errors of subscribers, and reports them later on a new stack. Until then, a node with a broken
- * invariant would answer more messages. So `listen` keeps the error, and `emit` throws it: the actor that caused it
+ * invariant would respond to more messages. So `listen` keeps the error, and `emit` throws it: the actor that caused it
  * stops in the middle of its step, and the process ends.
  *
  * Actors use a bare subject without operators. Every effect of every step passes through it, so an operator would

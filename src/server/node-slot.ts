@@ -16,7 +16,7 @@ export class NodeSlot {
   readonly #key: string | symbol;
   #latest: Serving | null = null;
   #isRunning = false;
-  /** The application's direct calls that have no answer yet. */
+  /** The application's direct calls that have no response yet. */
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when all requested starts and stops have ended. */
   #idle: Promise<unknown>;

@@ -316,7 +316,7 @@ function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): 
 }
 
 /**
- * Starts a node of the leaderless conflict store. It answers at once, and is ready when it has caught up.
+ * Starts a node of the leaderless conflict store. It responds at once, and is ready when it has caught up.
  * @see serve
  */
 async function serveConflictStore(

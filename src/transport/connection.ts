@@ -19,7 +19,7 @@ import type { Message } from './peer-transport.ts';
  *
  * A message with long strings is a frame instead of a line; see frames.ts.
  *
- * The node that connects sends messages, and the other one answers only with such words. So a long message never delays
+ * The node that connects sends messages, and the other one responds only with such words. So a long message never delays
  * a heartbeat in the other direction.
  */
 

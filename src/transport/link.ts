@@ -136,7 +136,7 @@ export class Link {
     if (this.#state === 'open') this.#connection?.tick(isPeerBlocked);
     const limit = this.#state === 'opening' ? OPENING_TICKS : HANDSHAKE_TICKS;
     const isConnecting = this.#state === 'opening' || this.#state === 'handshake';
-    if (isConnecting && this.#ticks > limit) this.#connection?.drop('no answer');
+    if (isConnecting && this.#ticks > limit) this.#connection?.drop('no response');
   }
 
   close(): void {
@@ -170,7 +170,7 @@ export class Link {
     if (word === 'refused') {
       this.#reason = REFUSED + (typeof value === 'string' ? value : 'it gave no reason');
     } else if (this.#state === 'handshake') {
-      this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it answered with ${word}`;
+      this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it responded with ${word}`;
       if (this.#reason === null) this.#opened(connection);
       else connection.drop(this.#reason);
     }

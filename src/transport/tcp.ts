@@ -145,7 +145,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       accept: (value, from) => {
         const answer = readHandshake(value);
         if (typeof answer === 'string') return answer;
-        if (answer.from !== from) return `${answer.from} answers there: correct the address of ${from}`;
+        if (answer.from !== from) return `${answer.from} responds there: correct the address of ${from}`;
         return exchange.accept(reachable(answer, null)) ?? agreement.meet(answer);
       },
       onDropped: (count) => {

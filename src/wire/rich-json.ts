@@ -5,7 +5,7 @@ import { type JsonText, TYPES_MARK } from '../../machines/json.ts';
  * clients share this file. See docs/http.md, "Dates and maps".
  */
 
-/** The media type of requests and answers that may have `$types`. */
+/** The media type of requests and responses that may have `$types`. */
 export const RICH_JSON = 'application/vnd.actorum+json';
 
 /** For each value that JSON changes: its kind, and its path in the plain JSON. Outer values come first. */

@@ -53,7 +53,7 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(page).toMatch(/<small>after the load: \d+ more</);
   });
 
-  test('does not answer while n1 is cut off, and comes back', async () => {
+  test('does not respond while n1 is cut off, and comes back', async () => {
     const args = ['--time-limit', '5', '--nemesis', 'partition:leader', '--mix', '1:2:2', ...LOW_RATE];
     const { code, results, history, text } = await tested(null, [...args, '--nemesis-interval', '0.5']);
     expect(code).toBe(0);
@@ -142,8 +142,8 @@ describe.concurrent('a cluster that does not', () => {
 
   test.each([
     ['garbage', 'wrote a line that is not JSON: Hello! (write logs to stderr)'],
-    ['extra', 'answered read with the field "commit_index", which read_ok does not have'],
-    ['mistyped', 'answered write with type "ok" instead of "write_ok" or "error"'],
+    ['extra', 'replied to read with the field "commit_index", which read_ok does not have'],
+    ['mistyped', 'replied to write with type "ok" instead of "write_ok" or "error"'],
     ['nobody', 'wrote to "c999", which does not exist'],
   ])('violates the protocol with the fault %s', async (fault, problem) => {
     const { code, text, results } = await tested(fault, ['--time-limit', '0.3', ...ONE_NODE]);
@@ -165,9 +165,9 @@ describe.concurrent('a cluster that does not', () => {
   test('does not implement the workload, and is not said to have recovered or not', async () => {
     const args = ['--time-limit', '0.3', '--nemesis', 'pause:leader@9', ...TWO_NODES];
     const { text, results } = await tested('echo', args);
-    expect(text).toContain('n2 answers code 10 (not supported) to read: does it implement lin-kv?');
+    expect(text).toContain('n2 replies with code 10 (not supported) to read: does it implement lin-kv?');
     expect(text).toContain('FAILED: the program does not support this workload.');
-    expect(text).not.toMatch(/every node has answered|did not recover/);
+    expect(text).not.toMatch(/every node has replied|did not recover/);
     expect(results.notes.join()).toContain('no leader was detected');
   });
 
@@ -197,7 +197,7 @@ test('a write without an answer is unknown, and its client goes on as a new proc
   // Each of the three clients waits a second, once or twice.
   expect(lost.length).toBeGreaterThanOrEqual(3);
   expect(
-    lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no answer'),
+    lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no reply'),
   ).toBe(true);
   expect(new Set(lost.map(({ process }) => process)).size).toBe(lost.length);
   expect(results.operations.all.info).toBe(lost.length);

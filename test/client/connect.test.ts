@@ -147,7 +147,7 @@ describe('failures', () => {
     ['busy', false, 'no success within 5000 ms: 503 there is no leader. It was not applied.'],
     ['lost', 'unknown', 'no response within 2000 ms. It may have been applied'],
     ['cut', 'unknown', 'read ECONNRESET'],
-    ['unsure', 'unknown', '504 no answer from the leader'],
+    ['unsure', 'unknown', '504 no response from the leader'],
   ] as const)('the deadline passes with the fault "%s"', async (fault, applied, text) => {
     nodes.faultOf = () => fault;
     const startMs = performance.now();

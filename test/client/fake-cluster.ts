@@ -60,7 +60,7 @@ export class FakeCluster {
         throw new TypeError('fetch failed', { cause: { code: 'ECONNRESET', message: 'read ECONNRESET' } });
       case 'unsure':
         answer();
-        return refusal(504, 'no answer from the leader', 'unknown');
+        return refusal(504, 'no response from the leader', 'unknown');
       case undefined:
         signal?.throwIfAborted();
         return asked.headers.get('Accept') === 'text/event-stream' ? this.#stream(asked, signal) : answer();
@@ -115,7 +115,7 @@ export class FakeCluster {
     this.#series.set(client, series);
     const first = series.answers.get(number);
     if (first !== undefined) return first.clone();
-    if (number < series.floor) return refusal(409, 'the request was answered before', false);
+    if (number < series.floor) return refusal(409, 'the request has already had its response', false);
     const answer = this.#write(method, keyIn(path), headers, body);
     series.answers.set(number, answer);
     series.floor = Math.max(series.floor, Number(headers.get('Idempotency-Floor')));

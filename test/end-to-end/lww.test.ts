@@ -20,7 +20,7 @@ const INIT = '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id"
 const INIT_OK = { src: 'n1', dest: 'c0', body: { type: 'init_ok', in_reply_to: 1, msg_id: 0 } };
 const from = (client: string, body: object): string => JSON.stringify({ src: client, dest: 'n1', body });
 
-/** Sends requests of c1 to a node that has answered init. Returns the replies without their numbers. */
+/** Sends requests of c1 to a node that has replied to init. Returns the replies without their numbers. */
 async function ask(node: PipedNode, ...bodies: readonly object[]): Promise<Body[]> {
   const first = node.output.length + 100;
   node.send(...bodies.map((body, index) => ({ ...body, msg_id: first + index })));

@@ -16,7 +16,7 @@ const PATIENT = { timeout: 60_000 };
 const orderText = ({ version = '1', paid = 'paid', receipt = 'event.output.id', migrate = 'undefined' }) => `
 import { assign, fromPromise, setup } from 'xstate';
 const charge = fromPromise(async ({ input }) => {
-  if (input === 17) throw new Error('the bank does not answer');
+  if (input === 17) throw new Error('the bank does not respond');
   return input > 17 ? null : { id: 'r' };
 });
 export const order = setup({ actors: { charge }, delays: { timeToCharge: 3_600_000 } }).createMachine({
@@ -98,7 +98,7 @@ it.runIf(SOAK)(
     await next('--older-than', /^ID .*\no-17 .*\no-18 .*\no-19 .*\n$/);
     await next(
       'show',
-      /charge \(promise\): next attempt in \d+ minutes.*\n +last error: the bank does not answer\n +key: order\/o-17\/.*\n +timers +xstate.after.timeToCharge.order.charging: in \d+ (minutes|hour)/,
+      /charge \(promise\): next attempt in \d+ minutes.*\n +last error: the bank does not respond\n +key: order\/o-17\/.*\n +timers +xstate.after.timeToCharge.order.charging: in \d+ (minutes|hour)/,
     );
     await next('history', /send +charging +PAY {"amount":17}/);
     await restart(await code('previous'));

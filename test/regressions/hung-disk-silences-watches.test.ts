@@ -16,7 +16,7 @@ ignoreStalls();
 
 const PATIENCE = { timeout: 60_000, interval: 250 };
 
-it('a node that applies nothing ends its streams on both ports, until its disk answers again', async () => {
+it('a node that applies nothing ends its streams on both ports, until its disk responds again', async () => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const etcd = `127.0.0.1:${await freePorts(1)}`;
   const begin = vi.spyOn(DurableDisk.prototype, 'begin');

@@ -12,7 +12,7 @@ import { serve } from '../../src/server/serving.ts';
 import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { codeOf } from '../server/in-process.ts';
 
-it('no answer about an actor contains the random bits of the cluster id', async () => {
+it('no response about an actor contains the random bits of the cluster id', async () => {
   const { directory } = await EmbeddedCluster.plan([]);
   const machine = createMachine({ invoke: { src: fromCallback(() => {}) } });
   const addresses = ['--http', '127.0.0.1:0', '--listen', '127.0.0.1:0'];

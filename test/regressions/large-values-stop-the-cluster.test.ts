@@ -55,8 +55,8 @@ class SlowPipes {
     const store = { mode: 'lww', incarnationId: 'a', gossipIntervalMs: 500, tombstoneGraceMs: 1000 } as const;
     const options = { workload: 'lin-kv', store, rywWaitMs: 100, seed: 1, incarnation: 1 } as const;
     const node = new RaftReplica(name, NAMES, ports, options, new Streams());
-    listen(node.answers, (answers) => {
-      for (const { client, outcome } of answers) this.#waiting.get(client)?.(outcome.type.endsWith('_ok'));
+    listen(node.responses, (responses) => {
+      for (const { client, outcome } of responses) this.#waiting.get(client)?.(outcome.type.endsWith('_ok'));
     });
     this.#nodes.set(name, node);
     node.start();

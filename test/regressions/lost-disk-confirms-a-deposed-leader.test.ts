@@ -75,7 +75,7 @@ describe('a deposed leader does not count a node without its disk', () => {
     const network = deposeAndWipe(electFirst(createCluster()));
     const by = { node: 'c', term: 1, incarnation: 2, number: 1 };
     const effects = network.step('a', { type: 'transfer.requested', to: 'a', by });
-    expect([...effectsOf(effects, 'request.answered'), ...effectsOf(effects, 'reads.confirmed')]).toEqual([]);
+    expect([...effectsOf(effects, 'request.settled'), ...effectsOf(effects, 'reads.confirmed')]).toEqual([]);
     expect(network.node('a').context.reads.pending).toHaveLength(1);
   });
 
@@ -162,7 +162,7 @@ describe('a recovering node does not take over the leadership', () => {
     const by = { node: 'a', term: 1, incarnation: 1, number: 1 };
     const effects = network.step('a', { type: 'transfer.requested', to: 'c', by });
     expect(network.node('a').state).toBe('leader.serving');
-    expect(effectsOf(effects, 'request.answered')).toMatchObject([
+    expect(effectsOf(effects, 'request.settled')).toMatchObject([
       { outcome: { code: 11, text: expect.stringContaining('c has lost log entries') } },
     ]);
   });

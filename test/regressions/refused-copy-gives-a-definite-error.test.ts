@@ -19,5 +19,5 @@ it('a forwarded write never fails with a definite error, however often the leade
   node.lead('b', 6, 400);
   node.lead(null, 7, 500);
   node.waitUntil(900);
-  expect(node.answers).toMatchObject([{ client: 'c1', msgId: 1, outcome: { type: 'error', code: 0 } }]);
+  expect(node.responses).toMatchObject([{ client: 'c1', msgId: 1, outcome: { type: 'error', code: 0 } }]);
 });

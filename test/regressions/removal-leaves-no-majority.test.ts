@@ -13,7 +13,7 @@ import { partition, RaftNetwork } from '../support/raft-network.ts';
 const IDS = ['a', 'b', 'c'];
 const WITHOUT_B = partition(['a', 'c']);
 const REFUSAL =
-  '11 the voters a, b would have no majority without b, which must first answer the leader and catch up';
+  '11 the voters a, b would have no majority without b, which must first respond to the leader and catch up';
 
 function createCluster(): RaftNetwork {
   return new RaftNetwork(IDS, Object.fromEntries(IDS.map((id) => [id, { incarnation: 1 }])));

@@ -4,7 +4,7 @@ import { yieldToEventLoop } from '../../src/host/clock.ts';
 import { loneNode } from '../server/lone-node.ts';
 
 /**
- * A request that reached a leader during its last commit got no answer when the node closed.
+ * A request that reached a leader during its last commit got no response when the node closed.
  *
  * Cause: the request waited for further ones, so the replica did not know it. A stopped node takes no more turns.
  */

@@ -34,7 +34,7 @@ export type OwnNodes = {
 };
 
 /** The refusals of a worker whose database is slow. `ask` repeats only these, so a test sees every other one. */
-const SLOW_DATABASE = /does not answer|has no lease|no worker owns the actor yet|was not committed within/;
+const SLOW_DATABASE = /does not respond|has no lease|no worker owns the actor yet|was not committed within/;
 const MAX_RETRIES = 5;
 const RETRY_MS = 500;
 

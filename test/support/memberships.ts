@@ -50,7 +50,7 @@ export function changeRequest(
 
 /** The replies to operators: `change_members_ok`, or the code and the text of an error. */
 export function told(effects: readonly RaftEffect[]): string[] {
-  return effectsOf(effects, 'request.answered').map(({ outcome }) =>
+  return effectsOf(effects, 'request.settled').map(({ outcome }) =>
     outcome.type === 'error' ? `${outcome.code} ${outcome.text}` : outcome.type,
   );
 }

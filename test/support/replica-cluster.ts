@@ -1,6 +1,6 @@
 import type { Item } from '../../machines/conflict-store/items.ts';
 import { canonical, type Json } from '../../machines/json.ts';
-import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
+import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
@@ -65,7 +65,7 @@ export class ReplicaCluster {
   readonly #incarnations = new Map<string, number>();
   readonly #disks = new Map<string, StoreDisk>();
   /** Called with every answer to a client. */
-  onAnswer: (node: string, answer: ClientAnswer) => void = () => {};
+  onAnswer: (node: string, answer: ClientResponse) => void = () => {};
   /** The error of each node's wall clock. */
   readonly offsetsMs = new Map<string, number>();
   #outcome: ClientOutcome | null = null;
@@ -137,7 +137,7 @@ export class ReplicaCluster {
       },
       streams,
     );
-    listen(replica.answers, (answers) => {
+    listen(replica.responses, (answers) => {
       this.#outcome = answers[0]?.outcome ?? null;
       for (const answer of answers) this.onAnswer(name, answer);
     });

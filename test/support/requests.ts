@@ -1,4 +1,4 @@
-import type { ClientAnswer } from '../../machines/maelstrom/events.ts';
+import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { Incarnation, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
 import { Requests, type RequestsSettings } from '../../src/replica/raft/requests.ts';
@@ -13,7 +13,7 @@ export type Sent<T extends Body['type'] = Body['type']> = Extract<Body, { type: 
 /** The client requests of node `a` in its incarnation 7, with their answers, messages and timer. */
 export class RequestsDriver {
   /** All answers to clients so far, and all answers to reads by token. */
-  readonly answers: ClientAnswer[] = [];
+  readonly responses: ClientResponse[] = [];
   readonly reads: SettledRead[] = [];
   /** The time at which the timer fires, or null if it is not running. */
   timeoutMs: number | null = null;
@@ -27,7 +27,7 @@ export class RequestsDriver {
         setTimer: (ms) => {
           this.timeoutMs = this.#nowMs + ms;
         },
-        answer: (answers) => this.answers.push(...answers),
+        respond: (responses) => this.responses.push(...responses),
         settleRead: (read) => this.reads.push(read),
         send: (to, message) => this.#sent.push({ ...message, to }),
       },

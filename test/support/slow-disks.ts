@@ -154,7 +154,7 @@ export class SlowDiskCluster {
     };
     const options = { workload: 'lin-kv', rywWaitMs: 100, seed, incarnation: 1 } as const;
     const replica = new RaftReplica(name, this.names, ports, options as never, streams);
-    listen(replica.answers, (answers) => {
+    listen(replica.responses, (answers) => {
       for (const { msgId, outcome } of answers) {
         const write = this.writes[msgId as number] as Write;
         write.outcome = outcome;

@@ -99,7 +99,7 @@ export class ExecutorProcess implements Link {
   }
 
   kill(): void {
-    this.#ending ??= { reason: 'it has not answered in time', suspect: null, isCertain: false };
+    this.#ending ??= { reason: 'it has not responded in time', suspect: null, isCertain: false };
     this.#killGroup();
   }
 

@@ -175,7 +175,7 @@ export function dropCopies(applied: Request): void {
 export function answerRetry(request: Request, row: ActorRow | null, index: number): void {
   const { storedResult, idempotencyKey, reply } = request;
   if (storedResult === 'expired' || storedResult === null) {
-    const text = 'the request was answered before, and its outcome is no longer known';
+    const text = 'the request has already had its response, and its outcome is no longer known';
     return reply({ type: 'error', code: ERROR.timeout, text }, index);
   }
   if (storedResult.hash !== request.hash && storedResult.hash !== ANY_REQUEST)

@@ -1,5 +1,5 @@
 import { Subject } from 'rxjs';
-import type { ClientAnswer, NodeMessage, RawMessage } from '../../../machines/maelstrom/events.ts';
+import type { ClientResponse, NodeMessage, RawMessage } from '../../../machines/maelstrom/events.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
@@ -32,7 +32,7 @@ export type ProtocolHost = NodeActorOptions & {
 export class ProtocolReplica implements Replica, NodeCore {
   readonly kind = 'protocol';
   readonly replica = this;
-  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   readonly isAlone = false;
   readonly #id: string;

@@ -78,7 +78,7 @@ export function startComparison(items: Items, range: Prefix = ''): Findings {
  *
  * @param round rotates the order of the ranges, so that a full message does not omit the same items in every round
  */
-export function answer(items: Items, asked: Findings, round: number): Findings {
+export function respond(items: Items, asked: Findings, round: number): Findings {
   const draft = new Draft(items);
   for (const id of asked.wants) draft.ship(id);
   for (const list of asked.lists) compareList(items, list, draft);

@@ -130,7 +130,7 @@ export class ConflictRegisters {
 
   readVersions(name: string): readonly Version[] {
     const outcome = extractAnswer(this.#stepVersions(name, { type: 'versions.read' }));
-    invariant(outcome.type === 'siblings', 'a read is answered with values', () => outcome);
+    invariant(outcome.type === 'siblings', 'a read returns values', () => outcome);
     return outcome.values;
   }
 
@@ -150,7 +150,7 @@ export class ConflictRegisters {
 
   #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
     const outcome = extractAnswer(this.#stepVersions(name, event));
-    invariant(outcome.type === 'versioned', 'a write is answered with its vector', () => outcome);
+    invariant(outcome.type === 'versioned', 'a write returns its vector', () => outcome);
     return outcome.vc;
   }
 
@@ -213,14 +213,14 @@ export class ConflictRegisters {
 }
 
 type Effect = LwwEffect | SiblingsEffect;
-type Answer<E extends Effect> = Extract<E, { type: 'answer' }>;
+type Answer<E extends Effect> = Extract<E, { type: 'respond' }>;
 
 function extractAnswer<E extends Effect>(effects: readonly E[]): Answer<E>['outcome'] {
-  const [answer, ...more] = effects.filter((effect): effect is Answer<E> => effect.type === 'answer');
+  const [response, ...more] = effects.filter((effect): effect is Answer<E> => effect.type === 'respond');
   invariant(
-    answer !== undefined && more.length === 0,
-    'a register answers every request once',
+    response !== undefined && more.length === 0,
+    'a register responds to every request once',
     () => effects,
   );
-  return answer.outcome;
+  return response.outcome;
 }

@@ -15,7 +15,7 @@ import { type Json, sameJson } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
-import { answer, itemBytes, MESSAGE_BYTES, Sync, startComparison } from './anti-entropy.ts';
+import { itemBytes, MESSAGE_BYTES, respond, Sync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
 import { buildItemId, type Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
@@ -393,10 +393,10 @@ export class Gossip {
       case 'gossip.compare': {
         const { round, step } = message;
         const { found } = this.#compare(message);
-        return peer.actor.inbox.next({ type: 'step.asked', round, step, answer: found });
+        return peer.actor.inbox.next({ type: 'step.asked', round, step, response: found });
       }
       case 'gossip.differ':
-        return this.#takeAnswer(peer, message);
+        return this.#takeResponse(peer, message);
       case 'gossip.tell': {
         if (!isSameView(message.view, this.#view())) return;
         const refused = this.#tombstones.take(peer.name, message.statements);
@@ -415,19 +415,19 @@ export class Gossip {
     if (this.clock.covers(this.clock.vector, peer.pushed.from)) this.clock.advance(span.to);
   }
 
-  #takeAnswer(peer: Peer, message: MessageOf<'gossip.differ'>): void {
+  #takeResponse(peer: Peer, message: MessageOf<'gossip.differ'>): void {
     peer.view = message.view;
     this.#takeSummary(peer, message);
     const { round, step, cut } = message;
     const { found, received } = this.#compare(message);
-    peer.actor.inbox.next({ type: 'step.answered', round, step, answer: found, received, cut });
+    peer.actor.inbox.next({ type: 'step.replied', round, step, response: found, received, cut });
   }
 
   /** Merges the items of one step of a round, and computes the next step. */
   #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
     const corrections = this.#corrections;
     const received = this.#merge(message);
-    const found = answer(this.items, message, message.round);
+    const found = respond(this.items, message, message.round);
     // The push of a correction may be lost, so the sync needs another round.
     return { found: { ...found, cut: found.cut || this.#corrections > corrections }, received };
   }
@@ -500,7 +500,7 @@ export class Gossip {
         const { round, step, findings } = effect;
         return this.#send(peer, { type: 'gossip.compare', round, step, ...findings });
       }
-      case 'answer': {
+      case 'respond': {
         const { round, step, findings } = effect;
         const summary = { clock: this.clock.vector, ...this.#host.summarize(), size: this.items.size };
         return this.#send(peer, {

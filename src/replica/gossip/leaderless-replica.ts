@@ -2,7 +2,7 @@ import { Subject } from 'rxjs';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import { isGossip, type Metadata, type Summary } from '../../../machines/gossip/messages.ts';
 import type { Json } from '../../../machines/json.ts';
-import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
+import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
@@ -30,7 +30,7 @@ export const OVERLOADED: ClientOutcome = {
 /** An output of the replica: responses to clients, a message to a peer, or a callback. */
 type Output =
   | { readonly done: () => void }
-  | { readonly answers: readonly ClientAnswer[] }
+  | { readonly responses: readonly ClientResponse[] }
   | { readonly to: string; readonly body: { readonly [name: string]: Json } };
 
 /**
@@ -42,7 +42,7 @@ type Output =
  */
 export abstract class LeaderlessReplica implements Replica {
   readonly kind = 'conflict store';
-  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   /** Emits each item that has changed, before the change is durable. */
   readonly changes = new Subject<Item>();
@@ -188,14 +188,14 @@ export abstract class LeaderlessReplica implements Replica {
 
   submit(requests: readonly ClientRequest[]): void {
     const isFull = this.#heldBack >= MAX_HELD_BACK;
-    const answers = requests.map((request) => ({
+    const responses = requests.map((request) => ({
       client: request.client,
       msgId: request.msgId,
       outcome: isFull ? OVERLOADED : this.operate(request),
       index: null,
     }));
-    this.#heldBack += answers.length;
-    this.#send({ answers });
+    this.#heldBack += responses.length;
+    this.#send({ responses });
   }
 
   /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */
@@ -204,9 +204,9 @@ export abstract class LeaderlessReplica implements Replica {
   }
 
   #release(id: string, output: Output): void {
-    if ('answers' in output) {
-      this.#heldBack -= output.answers.length;
-      emit(this.answers, output.answers);
+    if ('responses' in output) {
+      this.#heldBack -= output.responses.length;
+      emit(this.responses, output.responses);
     } else if ('done' in output) output.done();
     else this.#ports.wire.send(id, output.to, output.body);
   }
@@ -217,10 +217,10 @@ export abstract class LeaderlessReplica implements Replica {
   #fail(failure: DiskFailure, waiting: readonly Output[]): void {
     this.gossip.stop();
     const outcome = { type: 'error', code: ERROR.crash, text: failure.text } as const;
-    const answers = waiting.flatMap((output) => ('answers' in output ? output.answers : []));
+    const responses = waiting.flatMap((output) => ('responses' in output ? output.responses : []));
     emit(
-      this.answers,
-      answers.map((answer) => ({ ...answer, outcome })),
+      this.responses,
+      responses.map((response) => ({ ...response, outcome })),
     );
     emit(this.failures, failure);
   }

@@ -116,7 +116,7 @@ export class IdempotencyRecords {
     if (stored === 'expired')
       return {
         index,
-        outcome: { type: 'error', code: ERROR.abort, text: 'the request was answered before' },
+        outcome: { type: 'error', code: ERROR.abort, text: 'the request has already had its response' },
       };
     if (stored.hash !== requestHash) return { index, outcome: buildReusedKeyError(key) };
     return { index: stored.index, outcome: stored.outcome };

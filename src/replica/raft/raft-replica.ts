@@ -1,7 +1,7 @@
 import { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import { listSteps } from '../../../machines/keys/transactions.ts';
-import type { ClientAnswer, ClientRequest } from '../../../machines/maelstrom/events.ts';
+import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
 import { isLeaders, type Stamps } from '../../../machines/operations.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
@@ -55,7 +55,7 @@ const PINNED_SHARE = 1 / 16;
  */
 export class RaftReplica {
   readonly kind = 'raft';
-  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   /** Emits the durable-actor requests that were forwarded to this node as the leader of `term`. */
   readonly ownerRequests = new Subject<{
@@ -91,10 +91,10 @@ export class RaftReplica {
   /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
   #turnMs: number | null = null;
   /**
-   * Output buffered until the current batch of input ends: `#readAnswers` holds responses produced locally, and
+   * Output buffered until the current batch of input ends: `#readResponses` holds responses produced locally, and
    * `#redirects` holds read-your-writes reads to forward to the leader.
    */
-  #readAnswers: ClientAnswer[] = [];
+  #readResponses: ClientResponse[] = [];
   #redirects: Submission[] = [];
 
   constructor(
@@ -153,7 +153,7 @@ export class RaftReplica {
         serve: (key) => unlessCorrupt(() => this.state.serve(key)),
         redirect: (submission) => this.#redirects.push(submission),
         endTurn: () => this.endTurn(),
-        answer: (answer) => this.#readAnswers.push(answer),
+        respond: (response) => this.#readResponses.push(response),
       },
       steps,
     );
@@ -171,7 +171,7 @@ export class RaftReplica {
     this.requests = new Requests(
       {
         setTimer: (ms) => ports.timers.set('requests', ms, () => this.#checkRequests()),
-        answer: (answers) => this.#answer(answers),
+        respond: (responses) => this.#respond(responses),
         settleRead: (read) => this.readers.settle(read),
         send: (to, message) => this.#forward(to, message),
       },
@@ -235,7 +235,7 @@ export class RaftReplica {
         this.#beginRead({ ...request, op });
       } else if (op.type === 'members' && op.local) {
         const outcome = membersReply(this.raft.snapshot.context, op, this.state.appliedIndex);
-        this.#readAnswers.push({ client, msgId, outcome, index: null });
+        this.#readResponses.push({ client, msgId, outcome, index: null });
       } else {
         invariant(isLeaders(op), 'a node accepts only operations of its workload', () => op.type);
         submissions.push({ client, msgId, op, bytes, reader: null, sinceMs: nowMs, minIndex: 0 });
@@ -316,9 +316,9 @@ export class RaftReplica {
     completed();
   }
 
-  #answer(answers: readonly ClientAnswer[]): void {
-    for (const { client, index } of answers) if (index !== null) this.sessions.show(client, index);
-    emit(this.answers, answers);
+  #respond(responses: readonly ClientResponse[]): void {
+    for (const { client, index } of responses) if (index !== null) this.sessions.show(client, index);
+    emit(this.responses, responses);
   }
 
   /** Stops the replica permanently, as if its disk had failed. `text` tells the operator why, and what to do. */
@@ -405,10 +405,10 @@ export class RaftReplica {
 
   /** Sends the buffered read responses to clients, and forwards the reads buffered in `#redirects` to the leader. */
   #settleReads(): void {
-    if (this.#readAnswers.length > 0) {
-      const answers = this.#readAnswers;
-      this.#readAnswers = [];
-      this.#answer(answers);
+    if (this.#readResponses.length > 0) {
+      const responses = this.#readResponses;
+      this.#readResponses = [];
+      this.#respond(responses);
     }
     if (this.#redirects.length > 0) {
       const requests = this.#redirects;
@@ -483,7 +483,7 @@ export class RaftReplica {
         const { context } = this.raft.snapshot;
         return this.#queue.addShort(() => this.report(this.state.read(effect.index, effect.reads, context)));
       }
-      case 'request.answered':
+      case 'request.settled':
         return this.report([effect]);
       case 'recovery':
         return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));

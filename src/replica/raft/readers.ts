@@ -1,6 +1,6 @@
 import type { Subject } from 'rxjs';
 import type { Json } from '../../../machines/json.ts';
-import type { ClientAnswer, ClientRequest } from '../../../machines/maelstrom/events.ts';
+import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
 import {
   type ClientOutcome,
   ERROR,
@@ -61,7 +61,7 @@ type ReadersHost = {
   redirect(submission: Submission): void;
   /** Flushes pending responses and messages. Called after a timer has fired. */
   endTurn(): void;
-  answer(answer: ClientAnswer): void;
+  respond(response: ClientResponse): void;
 };
 
 type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
@@ -139,7 +139,7 @@ export class Readers {
 
   /** Completes a read that was forwarded to the leader, using the leader's result. */
   settle({ reader, outcome, index, servedBy }: SettledRead): void {
-    this.#tell(reader, { type: 'leader.answered', outcome, index, servedBy, nowMs: this.#host.nowMs() });
+    this.#tell(reader, { type: 'leader.responded', outcome, index, servedBy, nowMs: this.#host.nowMs() });
   }
 
   /** Fails all waiting reads, with `text` as the error message. */
@@ -181,7 +181,7 @@ export class Readers {
         const value = this.#host.serve(effect.key);
         return value === null
           ? undefined
-          : this.#answer(request, { ...value, type: 'ryw_read_ok', ...served });
+          : this.#respond(request, { ...value, type: 'ryw_read_ok', ...served });
       }
       case 'redirect': {
         const { key, minIndex, sinceMs } = effect;
@@ -189,17 +189,17 @@ export class Readers {
         const op = { type: 'read', key } as const;
         return this.#host.redirect({ client, msgId, bytes, op, reader: number, sinceMs, minIndex });
       }
-      case 'answer':
-        return this.#answer(request, effect.outcome);
+      case 'respond':
+        return this.#respond(request, effect.outcome);
     }
   }
 
   #refuse(request: ReadRequest, text: string): void {
-    this.#answer(request, { type: 'error', code: ERROR.temporarilyUnavailable, text });
+    this.#respond(request, { type: 'error', code: ERROR.temporarilyUnavailable, text });
   }
 
-  #answer({ client, msgId }: ReadRequest, outcome: ClientOutcome): void {
+  #respond({ client, msgId }: ReadRequest, outcome: ClientOutcome): void {
     const index = outcome.type === 'ryw_read_ok' ? outcome.index : null;
-    this.#host.answer({ client, msgId, outcome, index });
+    this.#host.respond({ client, msgId, outcome, index });
   }
 }

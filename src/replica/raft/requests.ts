@@ -1,6 +1,6 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
-import type { ClientAnswer } from '../../../machines/maelstrom/events.ts';
+import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
 import { ERROR, type ForwardedOutcome } from '../../../machines/operations.ts';
 import type {
   AdminRequest,
@@ -9,7 +9,6 @@ import type {
   ForwardResponse,
   MessageBody,
 } from '../../../machines/raft/events.ts';
-import { inOrder, transfersTo } from '../../../machines/requests/answers.ts';
 import {
   beyondLimits,
   createRequestContext,
@@ -19,6 +18,7 @@ import {
 import type { RequestEvent, Result, SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { outcomeMessages, requestMessages } from '../../../machines/requests/forwarding.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
+import { inOrder, transfersTo } from '../../../machines/requests/responses.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
@@ -71,7 +71,7 @@ const LIMITS = {
 export type RequestsHost = {
   /** Schedules a call to `checkTimes` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
-  answer(answers: readonly ClientAnswer[]): void;
+  respond(responses: readonly ClientResponse[]): void;
   /** Delivers the leader's result for a read-your-writes read that was redirected to the leader. */
   settleRead(read: SettledRead): void;
   /** Sends a message to a node, which may be this one. */
@@ -103,7 +103,7 @@ export class Requests {
   /** The time at which the timer will fire; null if it is not set. */
   #timeoutMs: number | null = null;
   /** This field and the next three buffer the effects emitted by the request statecharts until they are executed. */
-  #answers: (readonly ClientAnswer[])[] = [];
+  #responses: (readonly ClientResponse[])[] = [];
   #reads: SettledRead[] = [];
   #forwards: RequestContext[] = [];
   #postponed: Submission[] = [];
@@ -311,7 +311,7 @@ export class Requests {
     if (snapshot.status !== 'active') this.#largeBytes -= largeBytes(before.context);
     for (const effect of effects) {
       if (effect.type === 'forward') this.#forwards.push(snapshot.context);
-      else if (effect.type === 'answer') this.#answers.push(effect.answers);
+      else if (effect.type === 'respond') this.#responses.push(effect.responses);
       else if (effect.type === 'reads.postponed') this.#postponed.push(...effect.reads);
       else this.#reads.push(...effect.reads);
     }
@@ -321,12 +321,12 @@ export class Requests {
   /** Executes the buffered effects of all request statecharts. The host callbacks may re-enter this class. */
   #carryOut(): void {
     const leader = this.#leader;
-    const [answers, reads, messages] = [this.#answers, this.#reads, this.#messages()];
-    if (answers.length > 0) this.#answers = [];
+    const [responses, reads, messages] = [this.#responses, this.#reads, this.#messages()];
+    if (responses.length > 0) this.#responses = [];
     if (reads.length > 0) this.#reads = [];
     for (const read of reads) this.#host.settleRead(read);
-    const [first, ...more] = answers;
-    if (first !== undefined) this.#host.answer(more.length === 0 ? first : answers.flat());
+    const [first, ...more] = responses;
+    if (first !== undefined) this.#host.respond(more.length === 0 ? first : responses.flat());
     if (leader !== null) for (const message of messages) this.#host.send(leader, message);
   }
 

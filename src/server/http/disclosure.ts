@@ -5,7 +5,7 @@ import type { ActorType } from '../../actors/model/actor-types.ts';
 import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
 import { HttpError } from '../../wire/http-error.ts';
-import { formatSnapshot, parseHead } from './actor-answers.ts';
+import { formatSnapshot, parseHead } from './actor-responses.ts';
 import type { AuditEntry } from './audit-log.ts';
 import { type Ask, type Grant, isDenial, isForbidden, type Limit, UNLIMITED } from './authorization.ts';
 import type { ActorCursors } from './cursors.ts';

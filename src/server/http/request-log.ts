@@ -30,7 +30,7 @@ export class RequestLog {
     if (this.#lines > MAX_LINES_PER_SECOND) return;
     const { method, url, ip } = request;
     const ms = Math.round(reply.elapsedTime * 10) / 10;
-    const line = `${method} ${url} answered ${status} after ${ms} ms: ${reason}`;
+    const line = `${method} ${url} returned ${status} after ${ms} ms: ${reason}`;
     this.#log[status === 500 ? 'error' : 'warn'](line, { method, url, status, ms, client: ip });
   }
 }

@@ -96,9 +96,9 @@ export const HEADERS = {
     'The change is applied once, however often it arrives within a day or `meta.idempotencyRetention`. A refusal leaves the key unused',
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
-  'Actorum-Index': 'Any node that has applied this index may answer',
+  'Actorum-Index': 'Any node that has applied this index may respond',
   'Actorum-Context':
-    'The `context` of an answer about this key. The change replaces the versions that it has seen',
+    'The `context` of a response about this key. The change replaces the versions that it has seen',
 } as const;
 
 const CHANGE = ['Idempotency-Key', 'If-Match', 'If-None-Match'] as const;

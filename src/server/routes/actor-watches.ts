@@ -12,7 +12,7 @@ import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { HttpError, malformed, unavailable } from '../../wire/http-error.ts';
 import { DELTA_JSON, deriveBase } from '../../wire/snapshot-deltas.ts';
 import { isCount, isFields } from '../../wire/values.ts';
-import { describeState, type Head, parseHead } from '../http/actor-answers.ts';
+import { describeState, type Head, parseHead } from '../http/actor-responses.ts';
 import { asEvents } from '../http/change-streams.ts';
 import { DeltaEncoder } from '../http/delta-encoder.ts';
 import { type Caller, isDeletion, type Permission, StreamDisclosure } from '../http/disclosure.ts';

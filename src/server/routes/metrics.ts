@@ -74,7 +74,7 @@ export function createMetrics(
   }[] = [];
   new Counter({
     name: 'actorum_http_requests_total',
-    help: 'Answered requests',
+    help: 'Completed requests',
     labelNames: ['method', 'route', 'status'],
     registers: [registry],
     collect() {

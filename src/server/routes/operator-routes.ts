@@ -40,7 +40,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         if (status.leader === null) throw unavailable('this node knows no leader');
         // Give up after `READY_MS`, because load balancers do not wait long for a readiness probe.
         const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);
-        if (readiness === undefined) throw unavailable(`the leader has not answered within ${READY_MS} ms`);
+        if (readiness === undefined) throw unavailable(`the leader has not responded within ${READY_MS} ms`);
         if ('obstacle' in readiness) throw unavailable(readiness.obstacle);
         return { ...status, ...readiness };
       },

@@ -123,8 +123,8 @@ export class ConflictNode {
     listen(replica.failures, ({ text }) => {
       this.failure = text;
     });
-    listen(replica.answers, (answers) => {
-      for (const { msgId, outcome } of answers) {
+    listen(replica.responses, (responses) => {
+      for (const { msgId, outcome } of responses) {
         this.#open.get(msgId as number)?.(outcome);
         this.#open.delete(msgId as number);
         for (const tracer of this.#wire.tracers) tracer.sent(id, CLIENT, outcome);

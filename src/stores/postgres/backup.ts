@@ -57,7 +57,7 @@ export function backupStore(database: Database, worker: Pick<Worker, 'requireLea
           return {
             type: 'error',
             code: ERROR.timeout,
-            text: `the database does not answer: ${error.message}`,
+            text: `the database does not respond: ${error.message}`,
           };
         });
       return { outcome, index: op.action === 'end' ? op.floor : 0 };

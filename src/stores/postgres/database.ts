@@ -90,7 +90,7 @@ const AWAY_CODE =
   /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
 /** Matches the error messages with which the `pg` driver and PgBouncer report an unavailable server. */
 const AWAY_TEXT =
-  /^Connection terminated|timeout|has not answered|server login has been failing|server conn crashed/;
+  /^Connection terminated|timeout|has not responded|server login has been failing|server conn crashed/;
 /** The context in which an OpenTelemetry SDK records no spans, as `suppressTracing` of @opentelemetry/core builds it. */
 const UNTRACED = ROOT_CONTEXT.setValue(
   createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING'),
@@ -493,7 +493,7 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
 }
 
 function buildTimeout(ms: number): Error {
-  return new Error(`it has not answered within ${ms} ms`);
+  return new Error(`it has not responded within ${ms} ms`);
 }
 
 /** Returns the code of a driver error, or its message if it has no code. */

@@ -63,7 +63,7 @@ const earlier = (bytes: string, order: string) =>
 export function asUnavailable(error: unknown): never {
   if (isCorruption(error)) throw unavailable(error.message);
   throw error instanceof DatabaseFailure
-    ? unavailable(`the database does not answer: ${error.message}`)
+    ? unavailable(`the database does not respond: ${error.message}`)
     : error;
 }
 

@@ -317,7 +317,7 @@ export class Router {
     const other = this.topology.sessions.find((one) => one.process === process && process !== this.#own);
     if (this.#worker.outageReason !== null) return this.#worker.outageReason;
     if (other !== undefined)
-      return `the worker ${other.worker} at ${other.address} owns the actor, and does not answer`;
+      return `the worker ${other.worker} at ${other.address} owns the actor, and does not respond`;
     return at === null
       ? 'no worker owns the actor yet'
       : `the step was not committed within ${REQUEST_MS} ms`;

@@ -556,11 +556,11 @@ export class Worker {
   #onStatement(failure: DatabaseFailure | null): void {
     const { database, log } = this.#options;
     if (failure === null) {
-      if (this.#outage?.isLogged) log.warn(`${database.title} answers again`);
+      if (this.#outage?.isLogged) log.warn(`${database.title} responds again`);
       [this.#outage, this.outageReason] = [null, null];
       return;
     }
-    this.outageReason = `the database does not answer: ${failure.message}`;
+    this.outageReason = `the database does not respond: ${failure.message}`;
     this.#outage ??= { sinceMs: monotonicMs(), isLogged: false };
     if (this.#outage.isLogged || monotonicMs() < this.#outage.sinceMs + OUTAGE_MS)
       return log.debug(this.outageReason);

@@ -80,7 +80,7 @@ export async function joinCluster(
       if (reply?.type === 'members_ok' && body.local !== true) answeredMs = http.nowMs();
       if (http.nowMs() - answeredMs < ANSWER_MS) return reply;
       const advice = 'start the node again with the address of a running member';
-      throw new NoAnswer(`no leader has answered there for ${ANSWER_MS / 1000} s; ${advice}`);
+      throw new NoAnswer(`no leader has responded there for ${ANSWER_MS / 1000} s; ${advice}`);
     },
   };
   while (wasAdded) {

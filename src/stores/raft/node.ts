@@ -1,5 +1,5 @@
 import { map, type Observable, Subject } from 'rxjs';
-import type { ClientAnswer, ClientRequest, NodeMessage } from '../../../machines/maelstrom/events.ts';
+import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOperation, ERROR } from '../../../machines/operations.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { matchOf } from '../../../machines/raft/members-reply.ts';
@@ -90,7 +90,7 @@ export class ClusterNode implements NodeCore {
   readonly executor: OwnerHost['executor'];
   readonly keys: KeyStore;
   /** Emits the responses to the requests passed to `submit`. */
-  readonly answers = new Subject<readonly ClientAnswer[]>();
+  readonly responses = new Subject<readonly ClientResponse[]>();
   readonly leaderChanges: Observable<LeaderChange>;
   readonly notices: Observable<Notice>;
   /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
@@ -103,7 +103,7 @@ export class ClusterNode implements NodeCore {
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
   readonly #stepDown: StepDown;
-  readonly #open = new TransientMap<number, (answer: Answer) => void>();
+  readonly #open = new TransientMap<number, (response: Answer) => void>();
   /** The client requests that are queued for the next batch. */
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];
@@ -193,7 +193,7 @@ export class ClusterNode implements NodeCore {
     listen(streams.leaderChanges, () => {
       if (replica.state.isRestoring) this.#watchRestore();
     });
-    listen(replica.answers, (answers) => this.#answer(answers));
+    listen(replica.responses, (responses) => this.#respond(responses));
     listen(replica.failures, ({ text }) => {
       this.failure = text;
       this.#refuseWaiting();
@@ -235,7 +235,7 @@ export class ClusterNode implements NodeCore {
   }
 
   /** Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error. */
-  ask(op: ClientOperation, bytes: number, done: (answer: Answer) => void): void {
+  ask(op: ClientOperation, bytes: number, done: (response: Answer) => void): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING, index: null });
@@ -397,7 +397,7 @@ export class ClusterNode implements NodeCore {
    */
   #refuseWaiting(): void {
     const refusal = this.#refusal();
-    this.#answer(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
+    this.#respond(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
   }
 
   #refusal(): Answer {
@@ -405,20 +405,20 @@ export class ClusterNode implements NodeCore {
     return { outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null };
   }
 
-  #answer(answers: readonly ClientAnswer[]): void {
-    let others: ClientAnswer[] | null = null;
-    for (const answer of answers) {
-      const { client, msgId, outcome, index } = answer;
+  #respond(responses: readonly ClientResponse[]): void {
+    let others: ClientResponse[] | null = null;
+    for (const response of responses) {
+      const { client, msgId, outcome, index } = response;
       if (client !== CLIENT) {
         others ??= [];
-        others.push(answer);
+        others.push(response);
         continue;
       }
       const done = this.#open.get(msgId ?? 0);
       this.#open.delete(msgId ?? 0);
       done?.({ outcome, index });
     }
-    if (others !== null) emit(this.answers, others);
+    if (others !== null) emit(this.responses, others);
   }
 
   /**

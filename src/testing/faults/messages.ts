@@ -75,7 +75,7 @@ function ofShare(
   usual: number,
   about: Omit<Fault<number>, 'parameter' | 'perSecond' | 'inject'>,
 ): Fault<number> {
-  const affected = field === 'clientLoss' ? 'requests and answers' : 'messages';
+  const affected = field === 'clientLoss' ? 'requests and responses' : 'messages';
   return {
     ...about,
     parameter: { unit: 'SHARE', min: 0, max: 1, usual },

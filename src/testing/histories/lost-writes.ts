@@ -144,7 +144,7 @@ function unexplained(write: StoreWrite, held: StoreWrite | undefined): Loss {
     const text = `${lost} is gone, and the history shows no write with a larger timestamp.`;
     return { write, winner: null, reason: 'unknown', text };
   }
-  const text = `${lost} is gone, and the write of ${held.id} at ${nodeOf(held)} is there instead. Its client got no answer, so its timestamp is not known.`;
+  const text = `${lost} is gone, and the write of ${held.id} at ${nodeOf(held)} is there instead. Its client got no reply, so its timestamp is not known.`;
   return { write, winner: held, reason: 'unknown', text };
 }
 

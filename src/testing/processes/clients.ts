@@ -93,7 +93,7 @@ export class Client {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
     this.#late.add(waiting.msgId);
-    this.#settle(waiting, 'no answer');
+    this.#settle(waiting, 'no reply');
   }
 
   /** Stops the timer; the client is not used again. */

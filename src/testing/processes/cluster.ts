@@ -89,7 +89,7 @@ export class Cluster {
   /**
    * Starts the processes. The clients `c1` to `cN` send each of them its `init`.
    * @param interrupted ends the start at once
-   * @throws StartError if one ends, or does not answer with `init_ok` in time; all processes are stopped then
+   * @throws StartError if one ends, or does not respond with `init_ok` in time; all processes are stopped then
    */
   async start(interrupted?: AbortSignal): Promise<void> {
     // If this process ends, the nodes end, too.
@@ -208,13 +208,14 @@ export class Member {
     const reply = await Promise.race([client.call(id, request), node.ended]);
     if (abandoned?.aborted || (reply === undefined && node.isKilledByFault)) return false;
     if (reply === undefined) throw new StartError(node, `${this.#exit ?? 'ended'}${shellNote(program.file)}`);
-    if (reply === 'no answer') {
-      const problem = `did not answer ${type} within ${initTimeoutMs / 1000} s`;
+    if (reply === 'no reply') {
+      const problem = `did not respond to ${type} within ${initTimeoutMs / 1000} s`;
       throw new StartError(node, problem, node.hasOutput ? '' : ' (does it flush stdout after each line?)');
     }
     if (reply === 'malformed reply')
-      throw new StartError(node, `answered ${type} with something other than ${type}_ok`);
-    if (reply.type === 'error') throw new StartError(node, `answered ${type} with ${JSON.stringify(reply)}`);
+      throw new StartError(node, `replied to ${type} with something other than ${type}_ok`);
+    if (reply.type === 'error')
+      throw new StartError(node, `replied to ${type} with ${JSON.stringify(reply)}`);
     return true;
   }
 

@@ -310,7 +310,7 @@ export class ProcessNode implements FaultyNode {
         if (isConfirmed && wanted === this.#wanted) break;
         if (isConfirmed) continue;
         if (sinceStartMs() > untilMs && !this.process.isPaused) {
-          note('progress', this.name, 'did not answer a fault injection request');
+          note('progress', this.name, 'did not respond to a fault injection request');
           break;
         }
       }

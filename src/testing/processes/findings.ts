@@ -4,7 +4,7 @@ import type { HistoryEvent } from '../histories/index.ts';
 /** A failure that makes a run invalid, even if its history is linearizable. */
 export type Finding = {
   /**
-   * start: the process did not answer init. crash: it ended later. protocol: Maelstrom would reject its output.
+   * start: the process did not respond to init. crash: it ended later. protocol: Maelstrom would reject its output.
    * progress: the node did not recover. workload: it does not support the requests of the workload.
    * no-success: all operations of one kind failed or timed out.
    */
@@ -45,7 +45,8 @@ export class Findings {
 
   /** Takes a malformed reply that becomes a note, unless `requireEachKind` makes it a finding. */
   tolerate(finding: Finding): void {
-    const about = finding.text.split(' ', 2).join(' ');
+    // The text begins with "replied to" and the type of the request.
+    const about = finding.text.split(' ', 3).join(' ');
     if (!this.#tolerated.has(about)) this.#tolerated.set(about, finding);
   }
 
@@ -63,13 +64,13 @@ export class Findings {
     // Without its final read, the state of a node would stay unchecked.
     const isUnread = history.some(({ f, error }) => f === 'final_read' && error === 'malformed reply');
     for (const [kind, { type, node = '', timeMs, error }] of best) {
-      const malformed = this.#tolerated.get(`answered ${kind}`);
+      const malformed = this.#tolerated.get(`replied to ${kind}`);
       if (!always && malformed === undefined) continue;
       const text = `served no ${kind}, nor did any other node; the last one ended with: ${error}`;
       if (type !== 'ok' || (kind === 'read' && isUnread))
         this.add(malformed ?? { kind: 'no-success', node, timeMs, text });
       else if (malformed)
-        this.notes.push(`counted as no answer, as in Maelstrom: ${malformed.node} ${malformed.text}`);
+        this.notes.push(`counted as no reply, as in Maelstrom: ${malformed.node} ${malformed.text}`);
     }
   }
 

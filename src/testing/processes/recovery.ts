@@ -77,13 +77,13 @@ export async function awaitAnswers(
       if (abandoned.aborted || outcome.error === 'malformed reply') return false;
       const { f, key } = call.operation;
       if (NOT_SUPPORTED.test(outcome.error ?? '')) {
-        onUnsupported(node, `answers code 10 (not supported) to ${f}: does it implement ${workload}?`);
+        onUnsupported(node, `replies with code 10 (not supported) to ${f}: does it implement ${workload}?`);
         return false;
       }
-      isSilent &&= outcome.error === 'no answer';
+      isSilent &&= outcome.error === 'no reply';
       if (nowMs() > untilMs) {
         const what = key === undefined ? f : `${f} of key ${JSON.stringify(key)}`;
-        if (isSilent) onLate(node, `answered no ${what}`);
+        if (isSilent) onLate(node, `replied to no ${what}`);
         else onRefused(node, `served no ${what} (${outcome.error})`);
         return false;
       }

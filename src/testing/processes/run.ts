@@ -31,7 +31,7 @@ const SETTLE_TIMEOUT_MS = 10_000;
 const FIRST_CLIENT = 2_000_001;
 /** The most that the timers of a protocol add to the time for which its goals are watched. */
 const MAX_TIMER_WAIT_MS = 60_000;
-const ONLY_ERRORS = 'answers only with errors after the load, which Maelstrom allows';
+const ONLY_ERRORS = 'responds only with errors after the load, which Maelstrom allows';
 const UNHOOKED =
   'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
 
@@ -212,7 +212,7 @@ export class Run {
       if (!interrupted.aborted) this.#note('start', error.node, error.how);
       return false;
     }
-    this.#tell(`${counted(nodes.length, 'process', 'processes')} of ${program.name} answered init`);
+    this.#tell(`${counted(nodes.length, 'process', 'processes')} of ${program.name} replied to init`);
     for (const node of nodes)
       if (this.#clocks?.isHooked(node) === false) this.findings.mention(node, UNHOOKED);
     return true;
@@ -341,7 +341,7 @@ export class Run {
       this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
     const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
     const isServed = await awaitAllAnswers(options, members, () => runner.performer(-1), onExcused);
-    if (isServed && events.length > before) this.#tell('every node has answered the final reads');
+    if (isServed && events.length > before) this.#tell('every node has replied to the final reads');
   }
 
   #client(options: ConstructorParameters<typeof Client>[2]): Client {

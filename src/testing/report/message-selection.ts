@@ -88,7 +88,7 @@ function callOf(operation: Operation, log: MessageLog) {
   for (const one of between(log, log.firstFrom(invocation.timeMs - ROUNDING_MS), end)) {
     if (request === undefined && isClient(one.src) && one.dest === invocation.node) request = one;
     // An earlier message to this client is a late reply to another request.
-    else if (one.dest === request?.src && completion?.error !== 'no answer') reply = one;
+    else if (one.dest === request?.src && completion?.error !== 'no reply') reply = one;
   }
   return request && { operation, request, reply };
 }

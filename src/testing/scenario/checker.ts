@@ -171,7 +171,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
       throw new Finding(
         'lost-event',
         actor,
-        `${formatOperation(operation)} was answered, but the cluster does not have it`,
+        `${formatOperation(operation)} was acknowledged, but the cluster does not have it`,
       );
     }
     const position = versions.findLastIndex(({ index }) => index === applied.index);
@@ -188,7 +188,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
   throw new Finding(
     'not-linearizable',
     actor,
-    `${formatOperation(operation)} was answered with ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
+    `${formatOperation(operation)} returned ${excerpt(completion.value)}, but the cluster has committed ${excerpt(allowed[0])}`,
   );
 }
 

@@ -194,11 +194,11 @@ export class Clients {
       this.#schedule.cancel(timeout);
       const outcome = this.#drawn.ended(client, call, reply);
       this.recorder.ended(process, call, outcome);
-      const isLost = reply === 'no answer' && request.lost > 0 && request.lost >= request.sent;
+      const isLost = reply === 'no reply' && request.lost > 0 && request.lost >= request.sent;
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome);
     };
-    const timeout = this.#schedule.after(this.timeoutMs, () => end('no answer'));
+    const timeout = this.#schedule.after(this.timeoutMs, () => end('no reply'));
     this.#network.attachClient(name, (reply) => {
       if (reply.in_reply_to === msgId) end(this.#shrunk(reply));
     });

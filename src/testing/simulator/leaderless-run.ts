@@ -87,7 +87,7 @@ export abstract class LeaderlessRun<Stats extends object> extends SimulatedRun<S
       });
     }
     yield until(this.schedule.nowMs + CONVERGENCE_LIMIT_MS, () => waiting === 0);
-    invariant(waiting === 0, 'every node answers at once when there are no faults', () => waiting);
+    invariant(waiting === 0, 'every node responds at once when there are no faults', () => waiting);
   }
 
   /** The data of each node as one string. The strings are equal if all data is equal. */

@@ -138,7 +138,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     const silent = new Set(members.map(({ name }) => name));
     for (const name of silent) this.clients.finish(name, () => silent.delete(name));
     yield until(startedMs + RECOVERY_LIMIT_MS, () => silent.size === 0);
-    invariant(silent.size === 0, `every node answers within ${RECOVERY_LIMIT_MS} ms after healing`, () => ({
+    invariant(silent.size === 0, `every node responds within ${RECOVERY_LIMIT_MS} ms after healing`, () => ({
       silent: [...silent],
       nodes: members.map(({ name, raft }) => [name, raft?.value]),
     }));

@@ -17,7 +17,7 @@ export const BUGS: {
 } = {
   /** Without ReadIndex (thesis section 6.4). */
   'stale-read': {
-    text: 'a leader answers reads without asking a majority',
+    text: 'a leader serves reads without asking a majority',
     stepper: createStepper(
       raftMachine.provide({
         guards: { majorityConfirmedRound: guard(({ reads }) => reads.pending.length > 0) },

@@ -141,7 +141,9 @@ export class ProtocolRun extends SimulatedRun<object> {
     yield until(healedMs + clients.timeoutMs);
     if (converges || workload.script) yield until(calmMs + SETTLE_MS);
     if (this.#awaitedSetups.size > 0 && !options.nemesis.some(({ fault }) => fault === 'client-loss'))
-      throw new RunFailure(`${[...this.#awaitedSetups].join(', ')} did not answer topology with topology_ok`);
+      throw new RunFailure(
+        `${[...this.#awaitedSetups].join(', ')} did not respond to topology with topology_ok`,
+      );
     if (workload.script === undefined) yield* this.#makeFinalCalls(converges);
     this.recoveryMs = schedule.nowMs - healedMs;
   }

@@ -38,7 +38,7 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Wor
             ? `every node ends at ${ends}, the sum of the adds`
             : `${text}, and others may have happened`,
           illegal: text,
-          unknown: 'no node answered the final read',
+          unknown: 'no node replied to the final read',
         }),
         messagesPerOperation: messagesPerOperation(history, context),
       };

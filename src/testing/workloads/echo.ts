@@ -45,13 +45,13 @@ function check(history: readonly HistoryEvent[]): Verdict {
         ),
       );
     if (outcome !== 'ok') {
-      if (!isExcused && completion !== undefined) report('missing-echo', completion.error ?? 'no answer');
+      if (!isExcused && completion !== undefined) report('missing-echo', completion.error ?? 'no reply');
     } else if (completion?.value === invocation.value) echoes += 1;
     else report('wrong-echo', show(completion?.value));
   }
   return verdictOf(problems.result(echoes > 0), {
     ok: `${counted(echoes, 'echo', 'echoes')}, each equal to its request`,
     illegal: 'not every request came back',
-    unknown: 'no request was answered',
+    unknown: 'no request got a reply',
   });
 }

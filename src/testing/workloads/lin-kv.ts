@@ -182,7 +182,7 @@ export function outcomeOf({ f }: Operation, reply: Reply): Outcome {
 }
 
 const WRONG_CAS_CODE =
-  'allowed, as in Maelstrom: a refused cas had the wrong error code; answer 20 if the key does not exist, and 22 if its value is not "from"';
+  'allowed, as in Maelstrom: a refused cas had the wrong error code; reply with 20 if the key does not exist, and 22 if its value is not "from"';
 
 /** Checks whether the history of registers is linearizable. */
 export function checkRegisters(

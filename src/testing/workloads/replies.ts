@@ -64,14 +64,14 @@ export function replyProblem(
   const [first] = allowed ?? [];
   if (allowed === undefined || first === undefined) throw new Error(`no reply is known for ${request}`);
   if (reply.type !== first.type) {
-    return `answered ${request} with type "${truncated(reply.type)}" instead of "${first.type}" or "error"`;
+    return `replied to ${request} with type "${truncated(reply.type)}" instead of "${first.type}" or "error"`;
   }
   if (request === 'init') return undefined;
   const problems = allowed.map((shape) => problemsOf(reply, shape, node));
   // If several forms are allowed, the reply was most likely meant to have the closest one.
   const [closest = []] = problems.sort((a, b) => a.length - b.length);
   const [problem] = closest;
-  return problem === undefined ? undefined : `answered ${request} ${problem}${show(reply)}`;
+  return problem === undefined ? undefined : `replied to ${request} ${problem}${show(reply)}`;
 }
 
 function problemsOf(reply: ReplyBody, { type, fields, rule }: Shape, node: string): string[] {

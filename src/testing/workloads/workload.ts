@@ -73,7 +73,7 @@ export type Outcome = Pick<
 /** A message body without `msg_id`. */
 export type Request = { readonly type: string; readonly [field: string]: unknown };
 /** The body of a reply, or why there is no valid one. */
-export type Reply = ReplyBody | 'no answer' | 'malformed reply';
+export type Reply = ReplyBody | 'no reply' | 'malformed reply';
 
 /** One operation: the node that gets it, its record for the history, and the request. */
 export type Call = { readonly node: string; readonly operation: Operation; readonly request: Request };

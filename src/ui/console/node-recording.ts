@@ -33,7 +33,7 @@ export class NodeRecording extends Recording {
 
   /** A node ends its trace only when it stops. */
   override finish(): void {
-    if (this.header !== null && !this.ended) this.#fault('crash', this.#self, 'does not answer');
+    if (this.header !== null && !this.ended) this.#fault('crash', this.#self, 'does not respond');
     super.finish();
   }
 
@@ -44,10 +44,10 @@ export class NodeRecording extends Recording {
     for (const node of [...voters, ...learners].filter((name) => name !== this.#self)) {
       const known = this.world.nodes.get(node);
       if (unreachable.includes(node)) {
-        if (known?.up !== false) this.#fault('crash', node, `does not answer ${this.#self}`);
+        if (known?.up !== false) this.#fault('crash', node, `does not respond to ${this.#self}`);
         continue;
       }
-      if (known?.up === false) this.#fault('restart', node, 'answers again');
+      if (known?.up === false) this.#fault('restart', node, 'responds again');
       const state = node === leader ? 'leader' : 'follower';
       const length = match[node];
       const log =

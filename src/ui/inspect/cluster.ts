@@ -32,7 +32,7 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
       const answer = await requestJson(`${address.url}/health`, address).catch((error: Error) => error);
       if (answer instanceof Error) return answer;
       const { node } = (answer.body ?? {}) as { readonly node?: string };
-      return node ?? new Error(`no healthy node answers at ${address.url} (status ${answer.status})`);
+      return node ?? new Error(`no healthy node responds at ${address.url} (status ${answer.status})`);
     }),
   );
   const [problem] = answers;
@@ -71,7 +71,7 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     const askedMs = monotonicMs();
     const answer = await openRequest(`${address.url}/trace`, address);
     if (answer.statusCode !== 200 || signal.aborted) return void answer.destroy();
-    if (isDown) trace.tracer.fault({ fault: 'restart', nodes: [node], text: `${node} answers again` });
+    if (isDown) trace.tracer.fault({ fault: 'restart', nodes: [node], text: `${node} responds again` });
     isDown = false;
     signal.addEventListener('abort', () => answer.destroy());
     trace.started(node);
@@ -88,7 +88,7 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
     if (monotonicMs() - askedMs > RETRY_MS) return read(signal);
   };
   const ended = () => {
-    if (!isDown) trace.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} does not answer` });
+    if (!isDown) trace.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} does not respond` });
     isDown = true;
   };
   return abortable(read).pipe(

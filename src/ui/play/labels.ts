@@ -18,7 +18,7 @@ export function operationText({ f, value }: HistoryEvent): string {
 export function outcomeText(event: HistoryEvent): string {
   const { type, f, value, error } = event;
   const found = f.endsWith('read') ? valueText(value) : 'ok';
-  const failed = /^code|^no answer/.test(error ?? '') ? 'failed' : error?.replaceAll('-', ' ');
+  const failed = /^code|^no response/.test(error ?? '') ? 'failed' : error?.replaceAll('-', ' ');
   return `${operationText(event)}: ${type === 'ok' ? found : type === 'info' ? 'not confirmed' : failed}`;
 }
 

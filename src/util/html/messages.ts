@@ -30,7 +30,7 @@ const MESSAGES: { readonly [type: string]: (body: Body) => string } = {
   'campaign.request': () => 'take over',
   'snapshot.request': () => 'snapshot',
   'forward.request': () => 'request',
-  'forward.response': () => 'answer',
+  'forward.response': () => 'response',
   'gossip.push': () => 'new value',
   write: ({ value }) => `write ${valueText(value)}`,
   read_ok: ({ value }) => (value === undefined ? 'ok' : `it is ${valueText(value)}`),

@@ -303,7 +303,7 @@ describe('actors take turns', () => {
     expect(steps.indexOf('t/other')).toBeLessThan(500);
   });
 
-  it('a flood of errors delays no answer, hides no `log` line, and is counted in the log', () => {
+  it('a flood of errors delays no response, hides no `log` line, and is counted in the log', () => {
     const messages: (readonly Report[])[] = [];
     const machine = createMachine({ id: 't', entry: log('created') });
     const schedule = new Schedule();

@@ -8,7 +8,7 @@ import { ActorTypes, listMachines, listStates } from '../../../src/actors/model/
 import { createIdleContext } from '../../../src/actors/step/live-actor.ts';
 import { step } from '../../../src/actors/step/step.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
-import { describeState } from '../../../src/server/http/actor-answers.ts';
+import { describeState } from '../../../src/server/http/actor-responses.ts';
 
 const cyclic: { self?: unknown } = {};
 cyclic.self = cyclic;

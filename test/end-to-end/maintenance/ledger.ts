@@ -70,7 +70,7 @@ export class Ledger {
     this.#deletable = this.#deletable.filter(({ key }) => this.#keys.has(key));
   }
 
-  /** Lists how a node differs from the changes up to `position`. Null if the node does not answer. */
+  /** Lists how a node differs from the changes up to `position`. Null if the node does not respond. */
   async compare(url: string, position: number): Promise<string[] | null> {
     const values = await listValues(url);
     if (values === null) return null;

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { createActor } from 'xstate';
 import { createTestModel } from 'xstate/graph';
 import type {
-  ClientAnswer,
   ClientRequest,
+  ClientResponse,
   MaelstromEffect,
   MaelstromEvent,
 } from '../../../machines/maelstrom/events.ts';
@@ -78,13 +78,16 @@ const peers: MaelstromEvent = {
   type: 'peers.received',
   messages: [{ type: 'vote.response', from: 'n2', term: 3, granted: true }],
 };
-const answer = (msgId: number | null, client = 'c1'): ClientAnswer => ({
+const response = (msgId: number | null, client = 'c1'): ClientResponse => ({
   client,
   msgId,
   outcome: { type: 'read_ok', value: 7 },
   index: 3,
 });
-const answers = (...list: ClientAnswer[]): MaelstromEvent => ({ type: 'answers.ready', answers: list });
+const responses = (...list: ClientResponse[]): MaelstromEvent => ({
+  type: 'responses.ready',
+  responses: list,
+});
 const inputEnded: MaelstromEvent = { type: 'input.ended' };
 const drained: MaelstromEvent = { type: 'drain.completed' };
 
@@ -155,7 +158,7 @@ describe('serving', () => {
       { type: 'submit', requests: [request(2), request(3, 'c2')] },
       { type: 'deliver', messages: peers.type === 'peers.received' ? peers.messages : [] },
     ]);
-    expect(io.send(echo(9), answers(answer(3, 'c2'), answer(2)), invalid(4))).toEqual([
+    expect(io.send(echo(9), responses(response(3, 'c2'), response(2)), invalid(4))).toEqual([
       reply({ type: 'echo_ok', echo: [1, { a: null }], in_reply_to: 9, msg_id: 1 }),
       reply({ type: 'read_ok', value: 7, in_reply_to: 3, msg_id: 2 }, 'c2'),
       reply({ type: 'read_ok', value: 7, in_reply_to: 2, msg_id: 3 }),
@@ -175,7 +178,7 @@ describe('serving', () => {
       { type: 'error', code: 22, text: 'is 3', ...extra },
     ] as const;
     const sent = io.send(
-      answers(...outcomes.map((outcome, i) => ({ client: 'c1', msgId: i + 1, outcome, index: 9 }))),
+      responses(...outcomes.map((outcome, i) => ({ client: 'c1', msgId: i + 1, outcome, index: 9 }))),
     );
     expect(sent.map((effect) => (effect.type === 'reply' ? effect.body : null))).toEqual([
       { type: 'read_ok', value: null, in_reply_to: 1, msg_id: 1 },
@@ -191,7 +194,7 @@ describe('serving', () => {
     expect(io.send(requests(request(null), request(2)))).toMatchObject([
       { requests: [{ msgId: null }, { msgId: 2 }] },
     ]);
-    expect(io.send(answers(answer(null), answer(2)))).toMatchObject([
+    expect(io.send(responses(response(null), response(2)))).toMatchObject([
       { body: { in_reply_to: 2, msg_id: 1 } },
     ]);
     expect(io.context().open).toBe(0);
@@ -210,8 +213,8 @@ describe('serving', () => {
 
   it('throws an error when there are more answers than open requests', () => {
     const io = start();
-    io.send(init, requests(request(2)), answers(answer(2)));
-    expect(() => io.send(answers(answer(2)))).toThrow('1 answers for 0 open requests');
+    io.send(init, requests(request(2)), responses(response(2)));
+    expect(() => io.send(responses(response(2)))).toThrow('1 responses for 0 open requests');
   });
 });
 
@@ -220,7 +223,7 @@ describe('draining and closed', () => {
     const io = start();
     io.send(init, requests(request(2), request(3)));
     expect(io.send(inputEnded)).toEqual([{ type: 'drain' }]);
-    expect(io.send(answers(answer(2)))).toMatchObject([{ body: { type: 'read_ok', msg_id: 1 } }]);
+    expect(io.send(responses(response(2)))).toMatchObject([{ body: { type: 'read_ok', msg_id: 1 } }]);
     expect(
       io.send(requests(request(8), request(null), request(9)), echo(10), init, invalid(11)),
     ).toMatchObject([
@@ -234,7 +237,7 @@ describe('draining and closed', () => {
     expect(io.send(drained)).toEqual([{ type: 'exit' }]);
     // The unfinished request is dropped, and its late answer is not sent.
     expect(io.context().open).toBe(1);
-    expect(io.send(answers(answer(3)), drained, inputEnded, requests(request(12)))).toEqual([]);
+    expect(io.send(responses(response(3)), drained, inputEnded, requests(request(12)))).toEqual([]);
     expect(io.state()).toBe('closed');
   });
 });
@@ -251,8 +254,8 @@ const EVENTS: MaelstromEvent[] = [
   invalid(4),
   invalid(null),
   peers,
-  answers(),
-  answers(answer(2)),
+  responses(),
+  responses(response(2)),
   inputEnded,
   drained,
 ];
@@ -277,10 +280,10 @@ describe('the whole chart', () => {
     });
     const paths = model.getShortestPaths({
       filterEvents: (state, event) =>
-        event.type !== 'answers.ready' ||
+        event.type !== 'responses.ready' ||
         state.matches('closed') ||
         state.matches('failed') ||
-        event.answers.length <= state.context.open,
+        event.responses.length <= state.context.open,
       // The counters grow without a limit, so the model ends where nothing new happens.
       stopWhen: ({ context }) => context.nextMsgId + context.passedOver + context.open > 3,
     });
@@ -332,7 +335,7 @@ describe('the whole chart', () => {
         let answered = 0;
         for (const event of events) {
           if (event.type === 'input.ended' || event.type === 'drain.completed') continue;
-          if (event.type === 'answers.ready' && event.answers.length > io.context().open) continue;
+          if (event.type === 'responses.ready' && event.responses.length > io.context().open) continue;
           for (const effect of io.send(event)) {
             if (effect.type === 'submit') submitted += effect.requests.length;
             if (effect.type === 'reply' && effect.body.type === 'read_ok') answered += 1;
@@ -340,7 +343,11 @@ describe('the whole chart', () => {
         }
         const { open } = io.context();
         expect(answered + open).toBe(submitted);
-        const rest = io.send(inputEnded, answers(...Array.from({ length: open }, () => answer(2))), drained);
+        const rest = io.send(
+          inputEnded,
+          responses(...Array.from({ length: open }, () => response(2))),
+          drained,
+        );
         expect(rest.filter((effect) => effect.type === 'reply')).toHaveLength(open);
         expect(rest.at(-1)).toEqual({ type: 'exit' });
       }),

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import type { StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import type { MaelstromEffect } from '../../../machines/maelstrom/events.ts';
-import { answerReplies } from '../../../machines/maelstrom/replies.ts';
+import { repliesFor } from '../../../machines/maelstrom/replies.ts';
 
 /** The line of a reply, without its numbers. */
 function line(outcome: StoreOutcome): string {
-  const [effect] = answerReplies('n1', [{ client: 'c1', msgId: 1, outcome, index: null }], 0, false);
+  const [effect] = repliesFor('n1', [{ client: 'c1', msgId: 1, outcome, index: null }], 0, false);
   const {
     in_reply_to: _in,
     msg_id: _id,

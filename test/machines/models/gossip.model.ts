@@ -12,7 +12,7 @@ import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof gossipMachine;
-type Answered = Extract<GossipEvent, { type: 'step.answered' }>;
+type ResponseEvent = Extract<GossipEvent, { type: 'step.replied' }>;
 
 const item: Item = { kind: 'lww', name: '"x"', entry: { ts: 1, deleted: false, value: 1 } };
 const DIVIDED: Findings = { ...NOTHING, ranges: [['', ['0123456789abcdef']]] };
@@ -28,7 +28,7 @@ const ALWAYS: readonly GossipEvent[] = [
   { type: 'reply.timeout' },
   { type: 'round.requested' },
   { type: 'items.changed', items: [item] },
-  { type: 'step.asked', round: 7, step: 2, answer: DIVIDED },
+  { type: 'step.asked', round: 7, step: 2, response: DIVIDED },
 ];
 
 /**
@@ -45,24 +45,24 @@ function model(rounds: number, steps: number, findings: readonly Findings[]): Mo
       const answered = (
         at: number,
         of: number,
-        answer: Findings,
+        response: Findings,
         received: number,
         cut: boolean,
-      ): Answered => ({
-        type: 'step.answered',
+      ): ResponseEvent => ({
+        type: 'step.replied',
         round: of,
         step: at,
-        answer,
+        response,
         received,
         cut,
       });
       yield answered(step, round, NOTHING, 0, false);
       yield answered(step + 1, round - 1, NOTHING, 0, false);
-      for (const answer of findings) {
-        if ((step >= steps && answer !== NOTHING) || (round >= rounds && answer.cut)) continue;
-        yield answered(step + 1, round, answer, 0, false);
-        if (round < rounds) yield answered(step + 1, round, answer, 1, true);
-        yield answered(step + 1, round, answer, 1, false);
+      for (const response of findings) {
+        if ((step >= steps && response !== NOTHING) || (round >= rounds && response.cut)) continue;
+        yield answered(step + 1, round, response, 0, false);
+        if (round < rounds) yield answered(step + 1, round, response, 1, true);
+        yield answered(step + 1, round, response, 1, false);
       }
     },
     serialize: ({ value, context: { round, step, cut, repaired } }) =>
@@ -129,24 +129,24 @@ class Talk {
       case 'step.asked': {
         if (!knows) return [];
         if (this.place === 'idle') this.#draw();
-        const { round, step, answer } = event;
-        return [{ type: 'answer', round, step: step + 1, findings: answer }];
+        const { round, step, response } = event;
+        return [{ type: 'respond', round, step: step + 1, findings: response }];
       }
-      case 'step.answered':
+      case 'step.replied':
         return this.#hearAnswer(event);
     }
   }
 
-  #hearAnswer({ round, step, answer, received, cut }: Answered): GossipEffect[] {
+  #hearAnswer({ round, step, response, received, cut }: ResponseEvent): GossipEffect[] {
     if (this.place !== 'comparing' && this.place !== 'repairing') return [];
     if (round !== this.round || step !== this.step + 1) return [];
-    this.cut ||= cut || answer.cut;
-    this.repaired ||= received > 0 || answer.items.length > 0;
-    const asks = answer.ranges.length + answer.lists.length > 0;
-    if (asks || answer.items.length + answer.wants.length > 0) {
+    this.cut ||= cut || response.cut;
+    this.repaired ||= received > 0 || response.items.length > 0;
+    const asks = response.ranges.length + response.lists.length > 0;
+    if (asks || response.items.length + response.wants.length > 0) {
       this.step += 2;
       if (!asks) this.place = 'repairing';
-      return [{ type: 'ask', round, step: this.step, findings: answer }];
+      return [{ type: 'ask', round, step: this.step, findings: response }];
     }
     const ended = { type: 'ended', cut: this.cut } as const;
     const rest = this.cut && this.repaired ? this.#open() : this.#rest();

@@ -50,7 +50,7 @@ const reference: Reference<Machine> = () => {
     const outcome = event.type === 'entry.put' ? { type: 'stamped', ts: event.entry.ts } : found;
     const isChanged = JSON.stringify(entry) !== JSON.stringify(before);
     assert.deepEqual(effects, [
-      ...(event.type === 'entry.merged' ? [] : [{ type: 'answer', outcome }]),
+      ...(event.type === 'entry.merged' ? [] : [{ type: 'respond', outcome }]),
       ...(isChanged ? [{ type: 'entry.changed', entry }] : []),
     ]);
   };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type {
-  ClientAnswer,
   ClientRequest,
+  ClientResponse,
   MaelstromEffect,
   MaelstromEvent,
   ReplyTo,
@@ -18,7 +18,7 @@ const request = (msgId: number | null): ClientRequest => ({
   op: { type: 'read', key: 'x' },
   bytes: 60,
 });
-const answer = (msgId: number | null): ClientAnswer => ({
+const response = (msgId: number | null): ClientResponse => ({
   client: 'c1',
   msgId,
   outcome: { type: 'read_ok', value: 7 },
@@ -32,7 +32,7 @@ const named: MaelstromEvent = {
   nodeId: 'n1',
   nodeIds: ['n1', 'n2'],
 };
-const tooMany: MaelstromEvent = { type: 'answers.ready', answers: [answer(2), answer(null)] };
+const tooMany: MaelstromEvent = { type: 'responses.ready', responses: [response(2), response(null)] };
 
 /** One event of every kind, with and without a `msgId` to reply to. */
 const EVENTS: readonly MaelstromEvent[] = [
@@ -47,7 +47,7 @@ const EVENTS: readonly MaelstromEvent[] = [
     type: 'peers.received',
     messages: [{ type: 'vote.response', from: 'n2', term: 3, granted: true }],
   },
-  { type: 'answers.ready', answers: [] },
+  { type: 'responses.ready', responses: [] },
   tooMany,
   { type: 'input.ended' },
   { type: 'drain.completed' },
@@ -64,8 +64,8 @@ function model(most: number): Model<Machine> {
       if (nextMsgId + passedOver + open > most) return [];
       // Answers arrive only for open requests. A node completes its drain only after it was told to drain.
       return EVENTS.filter((event) =>
-        event.type === 'answers.ready'
-          ? event.answers.length <= open || value === 'closed' || value === 'failed'
+        event.type === 'responses.ready'
+          ? event.responses.length <= open || value === 'closed' || value === 'failed'
           : true,
       );
     },
@@ -106,10 +106,10 @@ class Wire {
           return event.requests.flatMap((one) => this.#refuse(one.client, one.msgId, 11));
         this.open += event.requests.length;
         return [{ type: 'submit', requests: event.requests }];
-      case 'answers.ready':
+      case 'responses.ready':
         if (this.part === 'failed') return this.#passOver(event);
-        this.open -= event.answers.length;
-        return event.answers
+        this.open -= event.responses.length;
+        return event.responses
           .filter(({ msgId }) => msgId !== null)
           .map(({ client, msgId, outcome }) => [
             outcome.type === 'error' ? outcome.code : outcome.type,
@@ -169,7 +169,7 @@ class Wire {
 function howMany(event: MaelstromEvent): number {
   if (event.type === 'requests.received') return event.requests.length;
   if (event.type === 'peers.received') return event.messages.length;
-  return event.type === 'answers.ready' ? event.answers.length : 1;
+  return event.type === 'responses.ready' ? event.responses.length : 1;
 }
 
 /**
@@ -208,10 +208,10 @@ export const maelstromIoReference: Reference<Machine> = (input) => {
       if (effect.type !== 'reply' || value !== 'failed' || effect.body.code !== 11) continue;
       assert.ok(String(effect.body.text).endsWith(String(wire.failure)));
     }
-    if (event.type !== 'answers.ready' || value === 'closed' || value === 'failed') return;
+    if (event.type !== 'responses.ready' || value === 'closed' || value === 'failed') return;
     // In the ryw-kv workload, a successful reply has the index of the operation in the log. An error has
     // none.
-    const plain = event.answers.filter(({ msgId, outcome }) => msgId !== null && isPlain(outcome.type));
+    const plain = event.responses.filter(({ msgId, outcome }) => msgId !== null && isPlain(outcome.type));
     const shown = effects.filter((effect) => effect.type === 'reply' && isPlain(String(effect.body.type)));
     assert.deepEqual(
       shown.map((effect) => (effect.type === 'reply' ? effect.body.commit_index : null)),

@@ -97,8 +97,8 @@ const model: Model<Machine> = {
     if (context.open === 0) return lines();
     return [
       {
-        type: 'answers.ready',
-        answers: [{ client: 'c1', msgId: SOME, outcome: { type: 'write_ok' }, index: 1 }],
+        type: 'responses.ready',
+        responses: [{ client: 'c1', msgId: SOME, outcome: { type: 'write_ok' }, index: 1 }],
       },
     ];
   },
@@ -106,7 +106,7 @@ const model: Model<Machine> = {
 };
 
 /** Whether the event is an input line, and not an event of the node itself. */
-const isLine = ({ type }: MaelstromEvent) => type !== 'answers.ready' && type !== 'drain.completed';
+const isLine = ({ type }: MaelstromEvent) => type !== 'responses.ready' && type !== 'drain.completed';
 
 /**
  * Sends the events of a path to a real process and to the chart, and compares their output after each line.
@@ -131,7 +131,7 @@ async function drive(events: readonly MaelstromEvent[]): Promise<void> {
     if (effect.type === 'submit') {
       for (const { client, msgId, op } of effect.requests) {
         const outcome = operate(store, op as Operation);
-        take({ type: 'answers.ready', answers: [{ client, msgId, outcome, index: 1 }] });
+        take({ type: 'responses.ready', responses: [{ client, msgId, outcome, index: 1 }] });
       }
     }
     if (effect.type === 'drain') take({ type: 'drain.completed' });

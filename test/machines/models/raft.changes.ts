@@ -125,7 +125,7 @@ export function usesLatestMembership({ after: { context } }: Seen): void {
 
 /** A refused change or transfer gets one error. A change that is made gets its reply when it is applied. */
 export function answersOperators({ before, event, after, effects, from, to }: Seen): void {
-  const answered = effects.flatMap((effect) => (effect.type === 'request.answered' ? [effect] : []));
+  const answered = effects.flatMap((effect) => (effect.type === 'request.settled' ? [effect] : []));
   const codes = answered.map(({ outcome }) => (outcome.type === 'error' ? outcome.code : outcome.type));
   if (!leads(to)) assert.deepEqual(after.context.adminRequests, {});
   if (event.type !== 'change.requested' && event.type !== 'transfer.requested') {

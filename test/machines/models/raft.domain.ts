@@ -258,10 +258,14 @@ function acknowledgements(snapshot: Snapshot, { speakers }: Bounds): Event[] {
       { type: 'prevote.response', from, term, granted } as const,
     ]),
   );
-  const answers = ['n9', ...speakers].flatMap((from): AppendResponse[] => {
+  const responses = ['n9', ...speakers].flatMap((from): AppendResponse[] => {
     const known = progress[from];
     const told = Math.min(ownLog.writtenIndex, (known?.next ?? 1) - 1);
-    const answer = (index: number, round: number, conflict: AppendResponse['conflict']): AppendResponse => ({
+    const response = (
+      index: number,
+      round: number,
+      conflict: AppendResponse['conflict'],
+    ): AppendResponse => ({
       type: 'append.response',
       from,
       term,
@@ -271,14 +275,14 @@ function acknowledgements(snapshot: Snapshot, { speakers }: Bounds): Event[] {
       round,
     });
     return [
-      answer(Math.max(told, known?.match ?? 0), reads.round, null),
-      answer(known?.match ?? 0, 0, null),
-      answer(told, 0, { term: 0, index: Math.min(told, lastIndex(log)) }),
+      response(Math.max(told, known?.match ?? 0), reads.round, null),
+      response(known?.match ?? 0, 0, null),
+      response(told, 0, { term: 0, index: Math.min(told, lastIndex(log)) }),
       // A follower with an empty log. The leader may have truncated the entries that it needs.
-      ...(log.base.index === 0 ? [] : [answer(told, 0, { term: 0, index: 1 })]),
+      ...(log.base.index === 0 ? [] : [response(told, 0, { term: 0, index: 1 })]),
     ];
   });
-  return [...votes, ...answers, ...['n9', ...speakers].flatMap((from) => answersToChunks(snapshot, from))];
+  return [...votes, ...responses, ...['n9', ...speakers].flatMap((from) => answersToChunks(snapshot, from))];
 }
 
 /**
@@ -288,7 +292,7 @@ function acknowledgements(snapshot: Snapshot, { speakers }: Bounds): Event[] {
 function answersToChunks({ context: { term, progress, reads } }: Snapshot, from: string): SnapshotResponse[] {
   const known = progress[from];
   const sent = known?.snapshot?.checkpoint ?? { index: known?.match ?? 0, term: 0 };
-  const answer = (
+  const response = (
     index: number,
     snapshotTerm: number,
     next: string | null,
@@ -296,11 +300,11 @@ function answersToChunks({ context: { term, progress, reads } }: Snapshot, from:
     round = 0,
   ): SnapshotResponse => ({ type: 'snapshot.response', from, term, index, snapshotTerm, next, done, round });
   return [
-    answer(sent.index, sent.term, null, false, reads.round),
-    answer(sent.index, sent.term, 'a', false),
-    answer(sent.index, sent.term + 1, 'a', false),
-    answer(sent.index, sent.term, null, true),
-    answer(sent.index + 1, sent.term, 'a', false),
+    response(sent.index, sent.term, null, false, reads.round),
+    response(sent.index, sent.term, 'a', false),
+    response(sent.index, sent.term + 1, 'a', false),
+    response(sent.index, sent.term, null, true),
+    response(sent.index + 1, sent.term, 'a', false),
   ];
 }
 

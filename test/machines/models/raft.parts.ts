@@ -205,12 +205,12 @@ function counted(
   won: Part,
 ): Part {
   if (nonce !== nonceFields(context).nonce) return part;
-  const answers = Object.entries({ [from]: granted, ...context.votes });
-  const grants = granting(Object.fromEntries(answers));
+  const responses = Object.entries({ [from]: granted, ...context.votes });
+  const grants = granting(Object.fromEntries(responses));
   const isBootstrapping = context.snapshots.recovering !== 0;
   if (isBootstrapping ? voters(context).every((node) => grants.includes(node)) : decides(context, grants))
     return won;
-  const refusals = answers.filter(([, vote]) => !vote).map(([node]) => node);
+  const refusals = responses.filter(([, vote]) => !vote).map(([node]) => node);
   const rest = voters(context).filter((node) => !refusals.includes(node));
   return decides(context, rest) ? part : 'follower.waiting';
 }

@@ -411,8 +411,8 @@ function commitsWhatAMajorityHolds({ before, event, after, from }: Seen): void {
     const told = isMatching(before.context, event) ? Math.min(event.commitIndex, held) : 0;
     return assert.equal(commitIndex, Math.max(committed, told));
   }
-  const isAnswer = event.type === 'append.response' || event.type === 'snapshot.response';
-  if (!leads(from) || (!isAnswer && event.type !== 'turn.ended' && event.type !== 'log.durable')) {
+  const isSettled = event.type === 'append.response' || event.type === 'snapshot.response';
+  if (!leads(from) || (!isSettled && event.type !== 'turn.ended' && event.type !== 'log.durable')) {
     return assert.equal(commitIndex, committed);
   }
   const { settings } = after.context;
@@ -424,7 +424,7 @@ function commitsWhatAMajorityHolds({ before, event, after, from }: Seen): void {
     .map((entry, i) => ({ index: log.base.index + i + 1, isOwn: entry.term === term }))
     .filter(({ index, isOwn }) => isOwn && decides(after.context, holders(index)));
   assert.equal(commitIndex, Math.max(committed, ripe.at(-1)?.index ?? 0));
-  if (isAnswer && progress[event.from] !== undefined) {
+  if (isSettled && progress[event.from] !== undefined) {
     assert.equal(progress[event.from]?.active, true);
     for (const [peer, known] of Object.entries(progress)) {
       const { quick } = known;
@@ -492,7 +492,7 @@ function isRoundConfirmed(context: RaftContext): boolean {
   return decides(context, [settings.id, ...acked]);
 }
 
-/** Thesis 6.2: a leader that a majority has answered continues, and starts to count answers again. */
+/** Thesis 6.2: a leader that a majority has answered continues, and starts to count responses again. */
 function checksItsQuorum({ before, event, after, from, to }: Seen): void {
   // A leader that starts a transfer at this check keeps its counts.
   if (event.type !== 'quorum.timeout' || !leads(to) || from !== to) return;

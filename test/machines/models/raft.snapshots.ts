@@ -48,8 +48,8 @@ export function receiptOf(context: RaftContext, event: SnapshotRequest): Receipt
 export function answerToChunk(context: RaftContext, event: SnapshotRequest, term: number): unknown {
   const { done, next } = receiptOf(context, event);
   const { index, term: snapshotTerm } = event.checkpoint;
-  const answer = { type: 'snapshot.response', term, index, snapshotTerm, done, round: event.round };
-  return { to: event.from, ...answer, next: done ? null : next };
+  const response = { type: 'snapshot.response', term, index, snapshotTerm, done, round: event.round };
+  return { to: event.from, ...response, next: done ? null : next };
 }
 
 /**

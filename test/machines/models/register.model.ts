@@ -59,7 +59,7 @@ export function operate(store: Map<string, Json>, event: RegisterEvent): Registe
   return { type: 'write_ok' };
 }
 
-/** Every operation has exactly one answer, the same as that of the map. */
+/** Every operation has exactly one response, the same as that of the map. */
 const reference: Reference<Machine> = () => {
   const store = new Map<string, Json>();
   let metadata = { created: 0, version: 0, lease: null as string | null };
@@ -70,10 +70,10 @@ const reference: Reference<Machine> = () => {
       metadata = { created: 1, version: metadata.version + 1, lease: 'lease' in event ? '7' : null };
     const { created, version, lease } = after.context;
     assert.deepEqual({ created, version, lease }, metadata);
-    const answers = effects.map(({ outcome }) =>
+    const responses = effects.map(({ outcome }) =>
       outcome.type === 'error' ? { ...outcome, text: '' } : outcome,
     );
-    assert.deepEqual(answers, [expected]);
+    assert.deepEqual(responses, [expected]);
     // The register must show that its key is absent, so that its memory can be freed.
     assert.deepEqual(
       [after.matches('present'), after.context.value],

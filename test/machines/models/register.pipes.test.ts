@@ -23,15 +23,15 @@ describe('the registers of a real node', () => {
     try {
       node.init();
       const requests: object[] = [];
-      const answers: object[] = [];
+      const responses: object[] = [];
       for (const [key, { input, events }] of paths.entries()) {
         const run = driverOf(linearRegisterMachine).start(input);
         for (const event of events) {
           const msgId = 100 + requests.length;
           requests.push(request(event, key, msgId));
-          const [answer] = run.step(event).effects;
-          const { written: _, ...body } = { written: 0, ...answer?.outcome };
-          answers.push({ ...body, in_reply_to: msgId, msg_id: 1 + answers.length });
+          const [response] = run.step(event).effects;
+          const { written: _, ...body } = { written: 0, ...response?.outcome };
+          responses.push({ ...body, in_reply_to: msgId, msg_id: 1 + responses.length });
         }
       }
       node.send(...requests);
@@ -41,7 +41,7 @@ describe('the registers of a real node', () => {
           .messages()
           .slice(1)
           .map(({ body }) => body),
-      ).toEqual(answers);
+      ).toEqual(responses);
       expect(paths.length).toBeGreaterThan(20);
     } finally {
       node.child.kill('SIGKILL');

@@ -65,10 +65,10 @@ type Answer = {
 
 /** What clients and reads by token hear, and which reads are to be repeated. */
 function answersIn(effects: readonly RequestEffect[]): Answer[] {
-  const answers = effects.flatMap((effect): Answer[] => {
-    if (effect.type === 'answer')
-      return effect.answers.map((one) => ({ ...one, who: `client ${one.msgId}` }));
-    if (effect.type === 'reads.answered')
+  const responses = effects.flatMap((effect): Answer[] => {
+    if (effect.type === 'respond')
+      return effect.responses.map((one) => ({ ...one, who: `client ${one.msgId}` }));
+    if (effect.type === 'reads.settled')
       return effect.reads.map((one) => ({ ...one, who: `read ${one.reader}` }));
     if (effect.type === 'reads.postponed') {
       return effect.reads.map(({ msgId, bytes }) => {
@@ -77,12 +77,12 @@ function answersIn(effects: readonly RequestEffect[]): Answer[] {
     }
     return [];
   });
-  return sorted(answers);
+  return sorted(responses);
 }
 
 /** Returns the answers in a fixed order and without the texts of errors. */
-function sorted(answers: readonly Answer[]): Answer[] {
-  return answers
+function sorted(responses: readonly Answer[]): Answer[] {
+  return responses
     .map((one) => (one.outcome.type === 'error' ? { ...one, outcome: { ...one.outcome, text: '' } } : one))
     .map(({ who, outcome, index }) => ({ who, outcome, index }))
     .sort((a, b) => (a.who < b.who ? -1 : 1));
@@ -100,7 +100,7 @@ export const requestReference: Reference<Machine> = (_input, { snapshot }) => {
   let mayHappen = false;
   return ({ event, after, effects }) => {
     const expected: Answer[] = [];
-    const answer = (number: number, outcome: LeaderOutcome, index: number | null) => {
+    const respond = (number: number, outcome: LeaderOutcome, index: number | null) => {
       const { reader, msgId } = open.get(number) as Submission;
       open.delete(number);
       if (outcome.type === 'read_large') expected.push({ who: `again ${msgId}`, outcome, index: null });
@@ -116,17 +116,18 @@ export const requestReference: Reference<Machine> = (_input, { snapshot }) => {
     }
     if (event.type === 'outcomes.received') {
       for (const { number, index, outcome } of event.outcomes) {
-        if (index >= (open.get(number)?.minIndex ?? Number.POSITIVE_INFINITY)) answer(number, outcome, index);
+        if (index >= (open.get(number)?.minIndex ?? Number.POSITIVE_INFINITY))
+          respond(number, outcome, index);
       }
     } else if (event.type !== 'forward.due') {
       const code = mayHappen ? (event.type === 'node.failed' ? 13 : 0) : 11;
-      for (const number of [...open.keys()]) answer(number, { type: 'error', code, text: '' }, null);
+      for (const number of [...open.keys()]) respond(number, { type: 'error', code, text: '' }, null);
     }
     assert.deepEqual(answersIn(effects), sorted(expected));
     const waiting = after.context.requests.flatMap((one, position) =>
       one === null ? [] : [first + position],
     );
-    const ending = event.type === 'outcomes.received' ? 'answered' : mayHappen ? 'unknown' : 'refused';
+    const ending = event.type === 'outcomes.received' ? 'responded' : mayHappen ? 'unknown' : 'refused';
     if (open.size === 0) return assert.equal(after.value, ending);
     assert.equal(after.value, mayHappen ? 'perhapsInLog' : 'inNoLog');
     assert.deepEqual(waiting, [...open.keys()]);

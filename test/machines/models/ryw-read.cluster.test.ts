@@ -16,7 +16,7 @@ import { RYW_READ_INPUTS, rywReadReference } from './ryw-read.model.ts';
 type Machine = typeof rywReadMachine;
 
 const TOKEN = 2;
-const answered = { type: 'leader.answered', nowMs: 0 } as const;
+const answered = { type: 'leader.responded', nowMs: 0 } as const;
 const value = { ...answered, outcome: { type: 'read_ok', value: 7 }, index: TOKEN, servedBy: 'n1' } as const;
 const error = {
   ...answered,
@@ -119,7 +119,7 @@ class OneRead {
         cluster.lag('n3', event.leads ? 0 : 40);
         cluster.host('n1').node?.raftReplica?.transferLeadership(event.leads ? 'n3' : 'n2');
         return;
-      case 'leader.answered':
+      case 'leader.responded':
         if (event.outcome.type === 'error') cluster.isolate(this.#node);
         else if (this.#lastIndex < TOKEN) this.#write();
         return;
@@ -155,7 +155,7 @@ class OneRead {
 function isAlike(seen: RywReadEvent, wanted: RywReadEvent): boolean {
   if (seen.type !== wanted.type) return false;
   if (seen.type === 'leader.changed' && wanted.type === 'leader.changed') return seen.leads === wanted.leads;
-  if (seen.type === 'leader.answered' && wanted.type === 'leader.answered') {
+  if (seen.type === 'leader.responded' && wanted.type === 'leader.responded') {
     return (seen.outcome.type === 'error') === (wanted.outcome.type === 'error');
   }
   return true;
@@ -193,11 +193,11 @@ function drive({ input, events }: Path<Machine>): { states: string[]; read: OneR
  * reply.
  */
 function expectReply(read: OneRead): void {
-  const ends = read.effects.filter(({ type }) => type === 'serve' || type === 'answer');
+  const ends = read.effects.filter(({ type }) => type === 'serve' || type === 'respond');
   expect(read.replies).toHaveLength(ends.length);
   const [[end], [reply]] = [ends, read.replies];
   if (reply === undefined) return;
-  const isError = end?.type === 'answer' && end.outcome.type === 'error';
+  const isError = end?.type === 'respond' && end.outcome.type === 'error';
   expect(reply.type).toBe(isError ? 'error' : 'ryw_read_ok');
   if (isError) return;
   const index = Number(reply.follower_applied_index ?? reply.commit_index);

@@ -13,7 +13,7 @@ import { chartTests } from './subject.ts';
 type Machine = typeof rywReadMachine;
 
 const ok = { type: 'read_ok', value: 7 } as const;
-const answered = { type: 'leader.answered', nowMs: 12 } as const;
+const answered = { type: 'leader.responded', nowMs: 12 } as const;
 const EVENTS: readonly RywReadEvent[] = [
   { type: 'read.began' },
   ...[1, 2, 3].map((index) => ({ type: 'applied', index, nowMs: 10 + index }) as const),
@@ -88,8 +88,8 @@ function stateOf(place: Place, said: readonly RywReadEffect[]): string {
   if (place === 'new') return 'checking';
   if (place === 'here') return 'waitingForApply';
   if (place === 'at the leader') return 'redirecting';
-  const [answer] = said;
-  return answer === undefined || (answer.type === 'answer' && answer.outcome.type === 'error')
+  const [response] = said;
+  return response === undefined || (response.type === 'respond' && response.outcome.type === 'error')
     ? 'failed'
     : 'done';
 }
@@ -114,8 +114,8 @@ function expected(place: Place, context: RywReadContext, event: RywReadEvent): E
     if (event.type === 'wait.timeout') return toLeader;
     if (event.type === 'leader.changed' && event.leads) return toLeader;
   }
-  if (place === 'at the leader' && event.type === 'leader.answered') {
-    return { said: [{ type: 'answer', outcome: leaderSays(context, event) }], next: 'over' };
+  if (place === 'at the leader' && event.type === 'leader.responded') {
+    return { said: [{ type: 'respond', outcome: leaderSays(context, event) }], next: 'over' };
   }
   return nothing;
 }
@@ -131,11 +131,11 @@ function waited(sinceMs: number, nowMs: number): number {
  */
 function leaderSays(
   { id, preferFollower, sinceMs }: RywReadContext,
-  { outcome, index, servedBy, nowMs }: Extract<RywReadEvent, { type: 'leader.answered' }>,
+  { outcome, index, servedBy, nowMs }: Extract<RywReadEvent, { type: 'leader.responded' }>,
 ): NonNullable<RywReadContext['outcome']> {
   if (outcome.type === 'error') return outcome;
   if (outcome.type !== 'read_ok') {
-    return { type: 'error', code: 13, text: `a read was answered with ${outcome.type}` };
+    return { type: 'error', code: 13, text: `a read returned ${outcome.type}` };
   }
   const here = servedBy === id;
   const reason = preferFollower ? 'follower_behind_redirected_to_leader' : 'leader_preferred';

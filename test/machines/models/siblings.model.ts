@@ -65,8 +65,8 @@ function isDeadIn(versions: Versions, event: string): boolean {
 }
 
 function vectorIn(effects: readonly SiblingsEffect[]): VersionVector {
-  const [answer] = effects;
-  return answer?.type === 'answer' && answer.outcome.type === 'versioned' ? answer.outcome.vc : [];
+  const [response] = effects;
+  return response?.type === 'respond' && response.outcome.type === 'versioned' ? response.outcome.vc : [];
 }
 
 /**
@@ -88,7 +88,7 @@ const reference: Reference<Machine> = () => {
     if (event.type === 'versions.read') {
       const values = is.flatMap(({ version }) => (version === null ? [] : [version]));
       assert.deepEqual(is, was);
-      assert.deepEqual(effects, [{ type: 'answer', outcome: { type: 'siblings', values } }]);
+      assert.deepEqual(effects, [{ type: 'respond', outcome: { type: 'siblings', values } }]);
     } else if (event.type === 'versions.merged') {
       const kept = [...living(was)].filter(([name]) => !isDeadIn(event.versions, name));
       const heard = [...living(event.versions)].filter(([name]) => !isDeadIn(was, name));
@@ -118,7 +118,7 @@ const reference: Reference<Machine> = () => {
       });
       const expected = event.type === 'version.write' ? [...stay, [name, event.value] as const] : stay;
       assert.deepEqual([...alive].sort(), [...expected].sort());
-      assert.deepEqual(types, ['answer', 'versions.changed', 'number.spent']);
+      assert.deepEqual(types, ['respond', 'versions.changed', 'number.spent']);
     }
   };
 };

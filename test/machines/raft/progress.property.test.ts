@@ -71,31 +71,31 @@ describe("what a leader knows about a follower's log", () => {
           maxLength: 12,
         })
         .chain((asked) => {
-          const answers = asked.map(([prevIndex, round]) => answerOf(logs, prevIndex, round));
-          const shuffled = fc.shuffledSubarray([...answers, ...answers], {
-            minLength: 2 * answers.length,
-            maxLength: 2 * answers.length,
+          const responses = asked.map(([prevIndex, round]) => answerOf(logs, prevIndex, round));
+          const shuffled = fc.shuffledSubarray([...responses, ...responses], {
+            minLength: 2 * responses.length,
+            maxLength: 2 * responses.length,
           });
-          return fc.tuple(fc.constant(logs), fc.constant(answers), shuffled);
+          return fc.tuple(fc.constant(logs), fc.constant(responses), shuffled);
         }),
     );
     fc.assert(
-      fc.property(script, ([{ agreement, leader }, answers, shuffled]) => {
+      fc.property(script, ([{ agreement, leader }, responses, shuffled]) => {
         const learnAll = (list: readonly AppendResponse[]) => {
           let progress = { ...freshProgress(leader), sentRound: 9 };
-          for (const answer of list) {
-            const after = learn(leader, progress, answer);
+          for (const response of list) {
+            const after = learn(leader, progress, response);
             keepsOrder(progress, after);
             expect(after.match).toBeLessThanOrEqual(agreement);
             progress = after;
           }
           return progress;
         };
-        const [first, second] = [learnAll(answers), learnAll(shuffled)];
-        const matches = answers.filter(({ success }) => success).map(({ index }) => index);
+        const [first, second] = [learnAll(responses), learnAll(shuffled)];
+        const matches = responses.filter(({ success }) => success).map(({ index }) => index);
         expect(first.match).toBe(Math.max(0, ...matches));
         expect(second.match).toBe(first.match);
-        expect(first.ackedRound).toBe(Math.max(...answers.map(({ round }) => round)));
+        expect(first.ackedRound).toBe(Math.max(...responses.map(({ round }) => round)));
         expect(second.ackedRound).toBe(first.ackedRound);
       }),
     );

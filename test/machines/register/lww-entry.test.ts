@@ -105,10 +105,10 @@ describe('the last-writer-wins register', () => {
       type: 'entry.put',
       entry: written(2e9, 'new'),
     });
-    expect(effects).toEqual([{ type: 'answer', outcome: { type: 'stamped', ts: 2e9 } }]);
+    expect(effects).toEqual([{ type: 'respond', outcome: { type: 'stamped', ts: 2e9 } }]);
     expect(after.value).toBe('deleted');
     expect(stepper.step(after, { type: 'entry.read' }).effects).toEqual([
-      { type: 'answer', outcome: { type: 'missing' } },
+      { type: 'respond', outcome: { type: 'missing' } },
     ]);
   });
 });

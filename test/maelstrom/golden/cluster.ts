@@ -132,7 +132,7 @@ export class ScriptedCluster {
       answer = given;
     });
     for (let waitedMs = 0; answer === null && waitedMs < 2000; waitedMs += 1) this.advance(1);
-    if (answer === null) throw new Error(`${node} does not answer ${JSON.stringify(body)}`);
+    if (answer === null) throw new Error(`${node} does not respond to ${JSON.stringify(body)}`);
     return answer;
   }
 

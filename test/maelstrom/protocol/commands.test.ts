@@ -160,7 +160,7 @@ describe('a small chart', () => {
       'on: { write: { actions: reply(() => ({ ballot: 1 })) } }',
       "workload: 'lin-kv', requests: [['n1', { type: 'write', key: 0, value: 1 }]]",
     );
-    expect(await check(file)).toMatchObject(ending(1, 'n1 answered write with the field "ballot"'));
+    expect(await check(file)).toMatchObject(ending(1, 'n1 replied to write with the field "ballot"'));
   });
 
   it('may call one of its own messages "init"', async () => {

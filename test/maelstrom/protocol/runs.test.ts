@@ -68,7 +68,7 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
     ["ids('request')", FEW, 0, 'no run has seen the message "unused"'],
     ['service()', SLOW, 1, 'n1/caller times out, and enters late'],
     ['service()', '--max-delay-ms 3 --nemesis loss:1,client-loss:1,duplicate:1', 0, ' 6 messages'],
-    ['silentTopology()', CALM, 1, 'did not answer topology'],
+    ['silentTopology()', CALM, 1, 'did not respond to topology'],
   ],
   'doing nothing': [
     ['readOnly()', '', 1, 'succeeded, even without faults'],

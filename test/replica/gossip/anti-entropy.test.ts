@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
-import { answer, MESSAGE_BYTES, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
+import { MESSAGE_BYTES, respond, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -55,9 +55,9 @@ function repair(ours: Items, theirs: Items, limit = 100): Cost {
     for (let asked = startComparison(ours); ; ) {
       const question = send(asked);
       cost.news += take(theirs, question);
-      const reply = send(answer(theirs, question, cost.rounds));
+      const reply = send(respond(theirs, question, cost.rounds));
       cost.news += take(ours, reply);
-      asked = answer(ours, reply, cost.rounds);
+      asked = respond(ours, reply, cost.rounds);
       if (!isNothing(reply)) found = true;
       if (isNothing(asked)) break;
     }
@@ -165,7 +165,7 @@ describe('a comparison of two stores', () => {
       let asked = startComparison(first);
       let speaker = second;
       while (!isNothing(asked)) {
-        asked = answer(speaker, asked, 1);
+        asked = respond(speaker, asked, 1);
         if (speaker === ours) expect([...asked.items.map(buildItemId), ...asked.wants]).toEqual([]);
         speaker = speaker === ours ? theirs : ours;
       }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
-import type { ClientAnswer } from '../../../machines/maelstrom/events.ts';
+import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
 import type { Submission } from '../../../machines/requests/events.ts';
 import { Readers } from '../../../src/replica/raft/readers.ts';
 import { Sessions } from '../../../src/replica/raft/sessions.ts';
@@ -14,7 +14,7 @@ function node(maxReaders: number) {
   const sessions = new Sessions(10);
   const state = { applied: 0, leads: false, nowMs: 0 };
   const timers = new Map<string, () => void>();
-  const answers: ClientAnswer[] = [];
+  const responses: ClientResponse[] = [];
   const redirects: Submission[] = [];
   const readers = new Readers(
     {
@@ -32,14 +32,14 @@ function node(maxReaders: number) {
       serve: () => ({ type: 'read_ok', value: state.applied }),
       redirect: (submission) => void redirects.push(submission),
       endTurn: () => {},
-      answer: (answer) => {
-        answers.push(answer);
-        if (answer.index !== null) sessions.show(answer.client, answer.index);
+      respond: (response) => {
+        responses.push(response);
+        if (response.index !== null) sessions.show(response.client, response.index);
       },
     },
     new Subject(),
   );
-  return { readers, sessions, state, timers, answers, redirects };
+  return { readers, sessions, state, timers, responses, redirects };
 }
 
 const happenings = fc.array(
@@ -57,7 +57,7 @@ describe('waiting reads', () => {
   it('end once each, never with a state older than their token, and leave no actor or timer', () => {
     fc.assert(
       fc.property(happenings, (list) => {
-        const { readers, sessions, state, timers, answers, redirects } = node(8);
+        const { readers, sessions, state, timers, responses, redirects } = node(8);
         const tokens: number[] = [];
         const fire = () => {
           const [first] = timers;
@@ -99,10 +99,10 @@ describe('waiting reads', () => {
         while (redirects.length > 0) answerOne(false);
         expect(readers.size).toBe(0);
         expect(timers.size).toBe(0);
-        expect(answers.map(({ msgId }) => msgId).sort((a, b) => Number(a) - Number(b))).toEqual(
+        expect(responses.map(({ msgId }) => msgId).sort((a, b) => Number(a) - Number(b))).toEqual(
           tokens.map((_, i) => i),
         );
-        for (const { msgId, index, outcome } of answers) {
+        for (const { msgId, index, outcome } of responses) {
           if (outcome.type !== 'ryw_read_ok') continue;
           expect(index).toBeGreaterThanOrEqual(tokens[Number(msgId)] ?? 0);
           // The session remembers the index in each reply.
@@ -114,18 +114,18 @@ describe('waiting reads', () => {
   });
 
   it('are dropped at the end of input', () => {
-    const { readers, timers, answers } = node(8);
+    const { readers, timers, responses } = node(8);
     const op = { type: 'ryw_read', key: 'x', lastWriteIndex: 9, preferFollower: true } as const;
     readers.begin({ client: 'c1', msgId: 1, op, bytes: 50 }, 9, true);
     expect([readers.size, timers.size]).toEqual([1, 1]);
     readers.end();
-    expect([readers.size, timers.size, answers.length]).toEqual([0, 0, 0]);
+    expect([readers.size, timers.size, responses.length]).toEqual([0, 0, 0]);
   });
 
   it('are refused when there are too many, with a definite error and without an index', () => {
-    const { readers, answers } = node(1);
+    const { readers, responses } = node(1);
     const op = { type: 'ryw_read', key: 'x', lastWriteIndex: 9, preferFollower: true } as const;
     for (const msgId of [1, 2]) readers.begin({ client: 'c1', msgId, op, bytes: 50 }, 9, true);
-    expect(answers).toMatchObject([{ msgId: 2, index: null, outcome: { type: 'error', code: 11 } }]);
+    expect(responses).toMatchObject([{ msgId: 2, index: null, outcome: { type: 'error', code: 11 } }]);
   });
 });

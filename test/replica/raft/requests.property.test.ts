@@ -91,7 +91,7 @@ class Witness {
 
   #check(sent: readonly Sent[]): void {
     // The node answers before it sends.
-    for (const { msgId, outcome, index } of this.node.answers.splice(0)) {
+    for (const { msgId, outcome, index } of this.node.responses.splice(0)) {
       const { op, sinceMs } = this.#submitted[(msgId as number) - 1] as Submission;
       expect(this.#answered.has(msgId as number)).toBe(false);
       this.#answered.add(msgId as number);

@@ -15,12 +15,14 @@ describe('Definite errors', () => {
     const node = new RequestsDriver();
     node.arrive(0, request);
     node.waitUntil(DEADLINE_MS - 1);
-    expect(node.answers).toEqual([]);
+    expect(node.responses).toEqual([]);
     node.waitUntil(DEADLINE_MS);
-    expect(node.answers).toMatchObject([
+    expect(node.responses).toMatchObject([
       { client: 'c1', msgId: 1, index: null, outcome: { type: 'error', code: 11 } },
     ]);
-    expect(node.answers[0]?.outcome).toMatchObject({ text: expect.stringContaining('no leader was found') });
+    expect(node.responses[0]?.outcome).toMatchObject({
+      text: expect.stringContaining('no leader was found'),
+    });
   });
 
   it.each([
@@ -33,7 +35,7 @@ describe('Definite errors', () => {
     node.arrive(0, request);
     node.lead(null, 2, 100);
     node.waitUntil(DEADLINE_MS);
-    expect(node.answers).toMatchObject([{ outcome: { type: 'error', code } }]);
+    expect(node.responses).toMatchObject([{ outcome: { type: 'error', code } }]);
   });
 
   it('a write that waited for a leader and was then forwarded may have happened', () => {
@@ -41,7 +43,7 @@ describe('Definite errors', () => {
     node.arrive(0, submission(1));
     node.lead('b', 1, DEADLINE_MS - 10);
     node.waitUntil(DEADLINE_MS);
-    expect(node.answers).toMatchObject([{ outcome: { code: 0 } }]);
+    expect(node.responses).toMatchObject([{ outcome: { code: 0 } }]);
   });
 
   it('when the node fails, only a forwarded write may have happened', () => {
@@ -51,7 +53,7 @@ describe('Definite errors', () => {
     node.lead(null, 2, 100);
     node.arrive(100, submission(3));
     node.fail('the disk is full');
-    expect(node.answers).toMatchObject([
+    expect(node.responses).toMatchObject([
       {
         msgId: 1,
         outcome: { code: 13, text: 'the disk is full; the operation may or may not have happened' },
@@ -66,7 +68,7 @@ describe('Definite errors', () => {
     const node = new RequestsDriver({ maxOpen: 2 });
     node.lead('b', 1, 0);
     const effects = node.arrive(0, submission(1), submission(2), submission(3));
-    expect(node.answers).toMatchObject([{ msgId: 3, outcome: { code: 11 } }]);
+    expect(node.responses).toMatchObject([{ msgId: 3, outcome: { code: 11 } }]);
     expect(forwarded(effects)).toEqual([1, 2]);
     node.apply(applied(1, 5));
     node.arrive(1, submission(4));
@@ -77,7 +79,7 @@ describe('Definite errors', () => {
     const node = new RequestsDriver({ maxOpenBytes: 100_000 });
     const large = (msgId: number) => submission(msgId, { bytes: 40_000 });
     node.arrive(0, large(1), large(2), large(3), submission(4));
-    expect(node.answers).toMatchObject([{ msgId: 3, outcome: { code: 11 } }]);
+    expect(node.responses).toMatchObject([{ msgId: 3, outcome: { code: 11 } }]);
     expect(node.size).toBe(3);
   });
 });
@@ -179,7 +181,7 @@ describe('A restarted node', () => {
     expect(node.follow(99, 21)).toEqual([]);
     // An outcome of either incarnation answers the request.
     node.respond([applied(1, 30)], 8);
-    expect(node.answers).toMatchObject([{ msgId: 1, outcome: { type: 'write_ok' } }]);
+    expect(node.responses).toMatchObject([{ msgId: 1, outcome: { type: 'write_ok' } }]);
     node.follow(8, 30);
     expect(origins(node.arrive(0, submission(2)))).toEqual([{ node: 'a', incarnation: 8, floor: 2 }]);
   });
@@ -207,7 +209,7 @@ describe('A restarted node', () => {
     node.arrive(0, submission(1, { op: READ }));
     expect(node.follow(99, 20)).toEqual([]);
     node.respond([applied(1, 30, { outcome: { type: 'read_ok', value: 1 } })], 7);
-    expect(node.answers).toHaveLength(1);
+    expect(node.responses).toHaveLength(1);
   });
 });
 
@@ -245,7 +247,7 @@ describe('A busy leader', () => {
     node.waitUntil(500);
     node.arrive(500, submission(2, { bytes: 40_000, sinceMs: 500 }));
     expect(forwarded(node.waitUntil(DEADLINE_MS))).toEqual([1]);
-    expect(node.answers).toMatchObject([{ msgId: 1, outcome: { code: 0 } }]);
+    expect(node.responses).toMatchObject([{ msgId: 1, outcome: { code: 0 } }]);
     expect(forwarded(node.respond([applied(1, 5)]))).toEqual([2]);
   });
 
@@ -254,7 +256,7 @@ describe('A busy leader', () => {
     node.lead('b', 1, 0);
     node.arrive(0, submission(1, { bytes: 40_000 }), submission(2, { bytes: 40_000 }));
     node.waitUntil(300);
-    expect(node.answers).toMatchObject([{ msgId: 2, outcome: { type: 'error', code: 11 } }]);
+    expect(node.responses).toMatchObject([{ msgId: 2, outcome: { type: 'error', code: 11 } }]);
     expect(forwarded(node.respond([applied(1, 5)]))).toEqual([]);
   });
 });
@@ -267,9 +269,9 @@ describe('The timer', () => {
     node.waitUntil(870);
     node.arrive(870, submission(2, { op: READ, sinceMs: 200 }));
     node.waitUntil(DEADLINE_MS);
-    expect(node.answers).toMatchObject([{ msgId: 1 }]);
+    expect(node.responses).toMatchObject([{ msgId: 1 }]);
     node.waitUntil(200 + DEADLINE_MS);
-    expect(node.answers).toMatchObject([{ msgId: 1 }, { msgId: 2 }]);
+    expect(node.responses).toMatchObject([{ msgId: 1 }, { msgId: 2 }]);
   });
 
   it('forwards a request again in time while new requests keep arriving', () => {
@@ -291,7 +293,7 @@ describe('Outcomes', () => {
     node.arrive(0, submission(8), submission(9));
     node.respond([applied(2, 31)]);
     node.apply(applied(1, 30));
-    expect(node.answers).toEqual([
+    expect(node.responses).toEqual([
       { client: 'c1', msgId: 9, outcome: { type: 'write_ok' }, index: 31 },
       { client: 'c1', msgId: 8, outcome: { type: 'write_ok' }, index: 30 },
     ]);
@@ -310,7 +312,7 @@ describe('Outcomes', () => {
       applied(9, 34),
     ];
     const effects = node.apply(...results);
-    expect(node.answers).toMatchObject([
+    expect(node.responses).toMatchObject([
       { msgId: 1, index: 32 },
       { msgId: 4, index: 33 },
     ]);
@@ -329,7 +331,7 @@ describe('Outcomes', () => {
       node.apply(applied(1, 30));
     }
     node.waitUntil(5000);
-    expect(node.answers).toHaveLength(1);
+    expect(node.responses).toHaveLength(1);
     expect(node.timeoutMs).toBe(null);
   });
 
@@ -342,7 +344,7 @@ describe('Outcomes', () => {
       node.apply(applied(1, 30, { incarnation }));
     }
     node.apply(applied(1, 30, { node: 'c' }));
-    expect(node.answers).toEqual([]);
+    expect(node.responses).toEqual([]);
     expect(node.size).toBe(1);
   });
 
@@ -420,7 +422,7 @@ describe('A read that must not be older than an index', () => {
 describe('Changes that an administrator requests', () => {
   const transfer = (to: string) => submission(1, { op: { type: 'transfer_leadership', to } });
 
-  it('are sent once, and may have happened if no answer arrives', () => {
+  it('are sent once, and may have happened if no response arrives', () => {
     const node = new RequestsDriver();
     const sent = [
       ...node.lead('b', 1, 0),
@@ -431,7 +433,7 @@ describe('Changes that an administrator requests', () => {
     expect(ofType(sent, 'admin.request')).toMatchObject([{ to: 'b', term: 1, incarnation: 7, number: 2 }]);
     expect(forwarded(sent)).toEqual([1, 1, 1]);
     node.waitUntil(DEADLINE_MS);
-    expect(node.answers).toMatchObject([{ outcome: { code: 0 } }, { outcome: { code: 0 } }]);
+    expect(node.responses).toMatchObject([{ outcome: { code: 0 } }, { outcome: { code: 0 } }]);
   });
 
   it('a transfer of leadership is complete when the chosen node leads', () => {
@@ -439,7 +441,7 @@ describe('Changes that an administrator requests', () => {
     node.lead('b', 1, 0);
     node.arrive(0, transfer('c'), transfer('d'));
     node.lead('c', 2, 100);
-    expect(node.answers).toMatchObject([{ outcome: { type: 'transfer_leadership_ok' } }]);
+    expect(node.responses).toMatchObject([{ outcome: { type: 'transfer_leadership_ok' } }]);
     expect(node.size).toBe(1);
   });
 });

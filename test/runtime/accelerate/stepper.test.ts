@@ -44,7 +44,7 @@ describe('--no-accelerate', () => {
     stepWithStockXState(true);
     const { effects } = stepper.step(first, { type: 'read', key: 'x' });
     expect(own).toHaveBeenCalledTimes(1);
-    expect(effects).toEqual([{ type: 'answer', outcome: { type: 'read_ok', value: null } }]);
+    expect(effects).toEqual([{ type: 'respond', outcome: { type: 'read_ok', value: null } }]);
   });
 
   it('is an option of sim, and does not change its output', async () => {

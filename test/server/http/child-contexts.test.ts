@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { type JsonText, jsonObject } from '../../../machines/json.ts';
 import { buildRow, explainActor, viewText } from '../../../src/actors/model/record.ts';
 import { Codec } from '../../../src/actors/model/values.ts';
-import { formatSnapshot } from '../../../src/server/http/actor-answers.ts';
+import { formatSnapshot } from '../../../src/server/http/actor-responses.ts';
 
 /** The answer to a read of an actor whose child machines have these contexts. */
 function answerOf(...contexts: unknown[]): JsonText {

@@ -75,12 +75,12 @@ describe('the HTTP interface for operators', () => {
 
   it('logs requests that fail', async () => {
     server = await startServer({ limits: { slowMs: 120_000 } });
-    server.node.failures = [{ code: 0, text: 'no answer in time' }];
+    server.node.failures = [{ code: 0, text: 'no response in time' }];
     await ask('/kv/a%0Ab');
     await ask('/health');
     expect(server.logged).toEqual([
       expect.stringMatching(
-        /^actorum warn: GET \/kv\/a%0Ab answered 504 after [\d.]+ ms: no answer in time\n$/,
+        /^actorum warn: GET \/kv\/a%0Ab returned 504 after [\d.]+ ms: no response in time\n$/,
       ),
     ]);
   });

@@ -32,12 +32,16 @@ describe.concurrent('a node is valid', () => {
     ['init-with-fields', '', ''],
     ['no-code', 'without an integer "code"; the outcome is unknown', ''],
     ['code-as-text', 'without an integer "code"', ''],
-    ['some-malformed', 'counted as no answer, as in Maelstrom: n1 answered write with the field "value"', ''],
-    ['only-22', 'answer 20 if the key does not exist', '--key-count 6 --concurrency 6 --mix 1:1:8'],
+    [
+      'some-malformed',
+      'counted as no reply, as in Maelstrom: n1 replied to write with the field "value"',
+      '',
+    ],
+    ['only-22', 'reply with 20 if the key does not exist', '--key-count 6 --concurrency 6 --mix 1:1:8'],
     ['only-20', 'and 22 if its value is not "from"', '--key-count 1 --concurrency 8 --rate max'],
     ['stray', 'sent a reply without "in_reply_to"', ''],
     ['trailing', 'wrote more text after a message', ''],
-    ['follower', 'n2 answers only with errors after the load', '--nodes n1,n2 --recovery-timeout 1'],
+    ['follower', 'n2 responds only with errors after the load', '--nodes n1,n2 --recovery-timeout 1'],
   ])('%s', async (variant, note, options) => {
     const { code, text, results } = await ran([...UNUSUAL, ...options.split(' ').filter(Boolean), variant]);
     expect(code, text).toBe(0);

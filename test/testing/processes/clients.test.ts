@@ -55,13 +55,13 @@ test('patience lasts a full second from each request on', async () => {
   await vi.advanceTimersByTimeAsync(990);
   expect(second).toBeUndefined();
   await vi.advanceTimersByTimeAsync(20);
-  expect(second).toBe('no answer');
+  expect(second).toBe('no reply');
 });
 
 test('late replies are ignored, as are those that answer nothing; the latter are mentioned', async () => {
   const reply = client.call('n1', { type: 'write', key: 1, value: 1 });
   vi.advanceTimersByTime(1001);
-  expect(await reply).toBe('no answer');
+  expect(await reply).toBe('no reply');
   client.receive('n1', { type: 'write_ok', in_reply_to: 1 });
   expect(notes).toEqual([]);
   client.receive('n1', { type: 'write_ok', in_reply_to: 1 });

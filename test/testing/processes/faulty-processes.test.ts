@@ -44,10 +44,10 @@ function begin() {
     initialMembers: ['n1'],
     leader: () => undefined,
     ask: async (_node, request) => {
-      // Time passes, also for those that get no answer.
+      // Time passes, also for those that get no reply.
       nowMs += 6000;
       await Promise.resolve();
-      if (!process.isRunning || process.isPaused) return 'no answer';
+      if (!process.isRunning || process.isPaused) return 'no reply';
       process.injected = request;
       return { type: 'inject_ok' };
     },

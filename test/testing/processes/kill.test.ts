@@ -37,7 +37,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(text).toContain('kill: n1 (leader)');
     // A client that asked a node that was down does not know whether its write happened.
     const writes = history.filter(
-      ({ f, type, error }) => f === 'write' && type !== 'ok' && error === 'no answer',
+      ({ f, type, error }) => f === 'write' && type !== 'ok' && error === 'no reply',
     );
     expect(writes.length).toBeGreaterThan(0);
     expect(new Set(writes.map(({ type }) => type))).toEqual(new Set(['info']));

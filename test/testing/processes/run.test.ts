@@ -45,7 +45,7 @@ const host = (interrupted = new AbortController().signal) => ({
   tell: () => {},
 });
 
-test('a node that does not answer init ends the run, with the end of its stderr', async () => {
+test('a node that does not respond to init ends the run, with the end of its stderr', async () => {
   const run = new Run(optionsFor('deaf', { initTimeoutMs: 3000 }), host());
   await run.start();
   expect(run.load).toBeNull();
@@ -53,7 +53,7 @@ test('a node that does not answer init ends the run, with the end of its stderr'
     {
       kind: 'start',
       node: 'n2',
-      text: 'did not answer init within 3 s (does it flush stdout after each line?); its stderr ends with:\nnot listening',
+      text: 'did not respond to init within 3 s (does it flush stdout after each line?); its stderr ends with:\nnot listening',
     },
   ]);
 });
@@ -83,12 +83,12 @@ test('a stall of the harness ends neither the load nor a fault, and no request t
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
     resumedMs = run.sinceStartMs();
   };
-  const tell = (_: number, text: string) => text.endsWith('answered init') && setImmediate(stall);
+  const tell = (_: number, text: string) => text.endsWith('replied to init') && setImmediate(stall);
   const run: Run = new Run(optionsFor('', { nemesis, timeMs: 500 }), { ...host(), tell });
   await run.start();
   const { events } = run.recorder;
   const [first] = run.faults;
   const begunLater = events.filter(({ type, timeMs }) => type === 'invoke' && timeMs > resumedMs);
   expect(begunLater.filter(({ timeMs }) => timeMs < (first?.toMs ?? 0))).not.toEqual([]);
-  expect(events.filter(({ error }) => error === 'no answer')).toEqual([]);
+  expect(events.filter(({ error }) => error === 'no reply')).toEqual([]);
 });

@@ -81,7 +81,7 @@ describe.concurrent('sessions', () => {
     const { code, text, results } = await tested('bare', ['--time-limit', '0.4', ...TWO_NODES]);
     expect(code).toBe(1);
     expect(results.anomalies.every(({ type }) => type === 'protocol')).toBe(true);
-    expect(text).toContain('answered ryw_read without the field "served_by"');
+    expect(text).toContain('replied to ryw_read without the field "served_by"');
   });
 });
 

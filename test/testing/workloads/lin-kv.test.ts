@@ -32,8 +32,8 @@ describe('what an answer says', () => {
     expect(outcome('read', error(code)).type).toBe('fail');
   });
 
-  test('no answer is unknown, for a read a failure; so is an answer that cannot be used', () => {
-    for (const reply of ['no answer', 'malformed reply'] as const) {
+  test('no reply is unknown, for a read a failure; so is an answer that cannot be used', () => {
+    for (const reply of ['no reply', 'malformed reply'] as const) {
       expect(outcome('write', reply)).toEqual({ type: 'info', error: reply });
       expect(outcome('cas', reply)).toEqual({ type: 'info', error: reply });
       expect(outcome('read', reply)).toEqual({ type: 'fail', error: reply });
@@ -153,7 +153,7 @@ describe('the clients of registers', () => {
     for (let turn = 0; turn < 20; turn += 1) {
       const call = clients.next(0);
       expect(call.operation.key).toBe(0);
-      expect(clients.ended(0, call, 'no answer').type).toBe('info');
+      expect(clients.ended(0, call, 'no reply').type).toBe('info');
     }
     expect(clients.next(0).operation.key).toBe(1);
   });
@@ -185,7 +185,7 @@ describe('the clients of registers', () => {
       const isWrite = f === 'cas' || f === 'write';
       if (isWrite) written.push(to);
       if (isWrite) last.set(key, to);
-      clients.ended(turn % 4, call, isWrite ? { type: `${f}_ok` } : 'no answer');
+      clients.ended(turn % 4, call, isWrite ? { type: `${f}_ok` } : 'no reply');
     }
     expect(written.length).toBeGreaterThan(500);
     expect(new Set(written).size).toBe(written.length);
@@ -219,7 +219,7 @@ test('error 22 for a missing key is a note, but an anomaly of our own nodes', ()
   const context = { isCancelled: () => false, circumstances: {} };
   expect(linKv.check(history, context)).toMatchObject({
     valid: true,
-    notes: [expect.stringContaining('answer 20')],
+    notes: [expect.stringContaining('reply with 20')],
   });
   expect(linKv.check(history, { ...context, isStrict: true })).toMatchObject({ valid: false, notes: [] });
 });

@@ -25,7 +25,7 @@ function attached(): NodeRecording {
 it('shows the other nodes as its own node knows them, and reports no election when it attaches', () => {
   const recording = attached();
   expect(headlineOf(recording.world)).toBe('n1 leads term 4; n3 is down.');
-  expect(recording.picture.news.map(({ text }) => text)).toEqual(['n3 does not answer n1']);
+  expect(recording.picture.news.map(({ text }) => text)).toEqual(['n3 does not respond to n1']);
   recording.showMembers({ leader: 'n1', voters, learners: [], unreachable: ['n2', 'n3'] });
   recording.finish();
   expect(headlineOf(recording.world)).toBe('No node is running; n1, n2 and n3 are down.');

@@ -69,6 +69,6 @@ describe('following a running cluster', () => {
   it('needs a node at each address', async () => {
     server = await startServer();
     server.node.state = { failure: 'the disk is full' };
-    await expect(findNodes([{ url: server.url }])).rejects.toThrow('no healthy node answers');
+    await expect(findNodes([{ url: server.url }])).rejects.toThrow('no healthy node responds');
   });
 });

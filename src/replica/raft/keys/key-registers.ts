@@ -81,7 +81,7 @@ export class KeyRegisters {
       { name: ({ event }) => `register ${canonical(event.key)}`, load: (envelope) => this.#load(envelope) },
       steps,
     );
-    listen(this.actors.outlet, (answer) => this.#takeAnswer(answer));
+    listen(this.actors.outlet, (response) => this.#takeResponse(response));
   }
 
   /** @param known the stored item of the key, if the caller has just read it */
@@ -93,7 +93,7 @@ export class KeyRegisters {
     emit(this.actors.inbox, { name, item, value, index, event: op });
     const outcome = this.#outcome;
     this.#outcome = null;
-    invariant(outcome !== null, 'a register answers every operation', () => op);
+    invariant(outcome !== null, 'a register responds to every operation', () => op);
     return outcome;
   }
 
@@ -110,8 +110,8 @@ export class KeyRegisters {
     });
   }
 
-  #takeAnswer({ cause, effect, snapshot }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
-    invariant(this.#outcome === null, 'a register answers an operation once', () => cause);
+  #takeResponse({ cause, effect, snapshot }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
+    invariant(this.#outcome === null, 'a register responds to an operation once', () => cause);
     this.#outcome = effect.outcome;
     if (cause.event.type === 'read' || effect.outcome.type === 'error') return;
     this.#store(

@@ -67,7 +67,7 @@ export async function fetchMembers(
   nodes: readonly (string | null)[] = [null],
   local = false,
 ): Promise<Members | string> {
-  let problem = 'no node answered';
+  let problem = 'no node responded';
   for (const node of nodes) {
     const reply = await transport.request(node, local ? { type: 'members', local } : { type: 'members' });
     if (reply?.type === 'members_ok') return parseMembers(reply, !local);
@@ -194,7 +194,7 @@ class Attempts {
       if (TRANSIENT_CODES.includes(reply.code)) return problem;
       throw new AdminError(Number(reply.code ?? TIMEOUT), problem);
     }
-    return 'no node answered';
+    return 'no node responded';
   }
 
   /**

@@ -11,7 +11,7 @@ import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
-import { answer, startComparison } from '../../../replica/gossip/anti-entropy.ts';
+import { respond, startComparison } from '../../../replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../replica/gossip/items.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
@@ -160,20 +160,20 @@ export function gossipModel(
               type: 'step.asked',
               round,
               step,
-              answer: answer(itemsOf(after), findings, round),
+              response: respond(itemsOf(after), findings, round),
             }),
           ];
         }
         case 'differ': {
           const { by, round, step, findings } = event;
           const after = take(id, node, findings.items);
-          const found = answer(itemsOf(after), findings, round);
+          const found = respond(itemsOf(after), findings, round);
           return [
             tell(id, after, [by], {
-              type: 'step.answered',
+              type: 'step.replied',
               round,
               step,
-              answer: found,
+              response: found,
               received: findings.items.length,
               cut: findings.cut,
             }),
@@ -261,7 +261,7 @@ function messageOf(by: string, node: Node, effect: GossipEffect): Event | null {
       return { type: 'compare', by, round: effect.round, step: 0, findings: startComparison(itemsOf(node)) };
     case 'ask':
       return { type: 'compare', by, round: effect.round, step: effect.step, findings: effect.findings };
-    case 'answer':
+    case 'respond':
       return { type: 'differ', by, round: effect.round, step: effect.step, findings: effect.findings };
     default:
       return null;

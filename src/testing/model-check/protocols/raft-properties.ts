@@ -117,7 +117,7 @@ const SAFETY: readonly RaftProperty[] = [
     ),
   }),
   unbroken(LINEARIZABILITY, {
-    name: 'an answer to a read that began after a write had completed',
+    name: 'a response to a read that began after a write had completed',
     holds: ({ shared: { operations } }) => {
       const answered = operations.filter(({ until }) => until !== null);
       const writes = answered.filter(({ kind }) => kind === 'write');
@@ -218,7 +218,7 @@ const goal = (name: string, holds: RaftProperty['holds']): RaftProperty => ({
 });
 
 const answerTo = (kind: 'write' | 'read') =>
-  goal(`a ${kind} is answered`, ({ shared }) =>
+  goal(`a ${kind} gets a response`, ({ shared }) =>
     shared.operations.some((one) => one.kind === kind && one.until !== null),
   );
 

@@ -143,7 +143,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     view: viewOf,
     show: showNode,
     describe: describeEvent,
-    // A node sends a read once. Copies would only be answered twice.
+    // A node sends a read once. Copies would only be got two responses.
     isRepeatable: ({ type }) => type !== 'requests.proposed',
     isDead,
     remainder: ({ snapshot, lossesLeft }, event) =>

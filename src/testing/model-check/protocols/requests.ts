@@ -40,7 +40,7 @@ type Event =
   | { readonly type: 'deadline'; readonly number: number };
 
 type Write = { readonly applied: number; readonly outcome: RequestOutcome };
-type RequestOutcome = 'open' | 'answered' | 'refused' | 'unknown';
+type RequestOutcome = 'open' | 'responded' | 'refused' | 'unknown';
 export type RequestWorld = {
   readonly writes: number;
   readonly elections: number;
@@ -77,7 +77,7 @@ export function requestsModel(
         const origin = { node: id, incarnation: 1, floor };
         if (effect.type === 'forward')
           sent.push({ to: LOG, event: { type: 'forward', term, origin, number } });
-        if (effect.type === 'answer') note = { node: id, number, is: outcomeOf(snapshot.value) };
+        if (effect.type === 'respond') note = { node: id, number, is: outcomeOf(snapshot.value) };
       }
       return snapshot;
     });
@@ -134,7 +134,7 @@ export function requestsModel(
             tell(
               id,
               node,
-              { type: 'deadline.passed', text: 'no answer' },
+              { type: 'deadline.passed', text: 'no response' },
               ({ context }) => context.first === event.number,
             ),
           ];
@@ -181,13 +181,13 @@ const PROPERTIES: readonly Property<Local, RequestWorld, Event>[] = [
   ),
   everyWrite(
     'a write that was acknowledged is applied',
-    ({ applied, outcome }) => outcome !== 'answered' || applied === 1,
-    someWrite('an acknowledged write', ({ outcome }) => outcome === 'answered'),
+    ({ applied, outcome }) => outcome !== 'responded' || applied === 1,
+    someWrite('an acknowledged write', ({ outcome }) => outcome === 'responded'),
   ),
   {
     kind: 'sometimes',
     name: 'a write is acknowledged',
-    holds: ({ shared }) => writesOf(shared).some(({ outcome }) => outcome === 'answered'),
+    holds: ({ shared }) => writesOf(shared).some(({ outcome }) => outcome === 'responded'),
   },
 ];
 
@@ -204,7 +204,7 @@ function someWrite(name: string, holds: (write: Write) => boolean): Witness<Loca
 }
 
 function outcomeOf(state: Chart['value']): RequestOutcome {
-  return state === 'answered' || state === 'refused' || state === 'unknown' ? state : 'open';
+  return state === 'responded' || state === 'refused' || state === 'unknown' ? state : 'open';
 }
 
 function stepLog(nodes: readonly string[], log: Log, event: Event): readonly Outcome<Local, Event>[] {

@@ -78,12 +78,12 @@ export function sessionModel(
   ): Outcome<Node, Event> => {
     const { snapshot, effects } = reads.step(before, event);
     const read = snapshot.status === 'active' ? snapshot : null;
-    const answered = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'answer');
+    const answered = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');
     const sent: Sent<Event>[] = effects.some(({ type }) => type === 'redirect')
       ? [{ to: LEADER, event: { type: 'forward.read', number: node.reading, by: id } }]
       : [];
     if (answered === undefined) return { local: { ...node, read }, sent, note: null };
-    const outcome = answered.type === 'answer' ? answered.outcome : null;
+    const outcome = answered.type === 'respond' ? answered.outcome : null;
     const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
     return show({ ...node, read }, node.reading, index, true);
   };
@@ -161,7 +161,7 @@ export function sessionModel(
           const outcome = { type: 'read_ok', value: event.index } as const;
           return [
             tell(id, node, read, {
-              type: 'leader.answered',
+              type: 'leader.responded',
               outcome,
               index: event.index,
               servedBy: LEADER,

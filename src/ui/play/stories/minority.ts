@@ -53,6 +53,6 @@ export const minority: Story = {
     isSolved: all(hasNoLeader, hasNoMajority, waited(500)),
     solution: [...cutsBetween(['n1', 'n2'], ['n3', 'n4', 'n5']), ...cutsBetween(['n3', 'n4'], ['n5'])],
     answer:
-      'Yes. Every group is a minority now, so no node leads. Raft gives no answer rather than a wrong one.',
+      'Yes. Every group is a minority now, so no node leads. Raft gives no response rather than a wrong one.',
   },
 };

@@ -16,7 +16,7 @@ export const vote: Story = {
       until: isIn('n1 n3', 'candidate.vote'),
     },
     {
-      text: 'n2 chooses n1. But no answer leaves yet: n2 first writes the vote to its disk.',
+      text: 'n2 chooses n1. But no response leaves yet: n2 first writes the vote to its disk.',
       until: each(
         'n2',
         ({ raft, diskChecker }) => raft?.context.votedFor === 'n1' && diskChecker.durable.votedFor === null,

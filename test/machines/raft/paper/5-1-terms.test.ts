@@ -59,14 +59,15 @@ describe('Paper 5.1: terms are a logical clock', () => {
       [voteRequest({ from: 'b', term: 4, lastIndex: 99, lastTerm: 4 }), 'vote.response'],
       [preVoteRequest({ from: 'b', term: 4, lastIndex: 99, lastTerm: 4 }), 'prevote.response'],
     ] as const;
-    for (const [request, answer] of requests) {
+    for (const [request, response] of requests) {
       const chart = new RaftChart({ restored: restored(5, log) });
       const before = { ...chart.context, dropped: null };
       const effects = chart.hear(request);
       expect(effects).toHaveLength(1);
-      const [told] = sent(effects, answer);
+      const [told] = sent(effects, response);
       expect(told).toMatchObject({ to: 'b', message: { term: 5 } });
-      const refusal = answer === 'append.response' ? { success: false, conflict: null } : { granted: false };
+      const refusal =
+        response === 'append.response' ? { success: false, conflict: null } : { granted: false };
       expect(told?.message).toMatchObject(refusal);
       expect({ ...chart.context, dropped: null }).toEqual(before);
       expect(chart.context.dropped.stale).toBe(1);
@@ -76,13 +77,13 @@ describe('Paper 5.1: terms are a logical clock', () => {
   it('a response from an earlier term is ignored', () => {
     const leader = servingLeader({ restored: restored(4, []) });
     const term = leader.context.term - 1;
-    const answers = [
+    const responses = [
       accepted({ from: 'b', term, index: 1 }),
       voteResponse({ from: 'b', term }),
       preVoteResponse({ from: 'b', term }),
       { type: 'campaign.request', from: 'b', term },
     ] as const;
-    for (const answer of answers) expect(leader.hear(answer)).toEqual([]);
+    for (const response of responses) expect(leader.hear(response)).toEqual([]);
     expect(leader.context.dropped.stale).toBe(4);
     expect(leader.state).toBe('leader.serving');
   });

@@ -202,20 +202,20 @@ describe('Paper 5.2: one vote a term', () => {
     chart.hear(voteRequest({ from: 'b', term: 3 }));
     const again = chart.restarted();
     expect(again.context).toMatchObject({ term: 3, votedFor: 'b' });
-    const [answer] = sent(again.hear(voteRequest({ from: 'c', term: 3 })), 'vote.response');
-    expect(answer?.message.granted).toBe(false);
+    const [response] = sent(again.hear(voteRequest({ from: 'c', term: 3 })), 'vote.response');
+    expect(response?.message.granted).toBe(false);
   });
 
   it("a candidate's own vote survives a restart", () => {
     const again = candidate().restarted();
-    const [answer] = sent(again.hear(voteRequest({ from: 'c', term: 1 })), 'vote.response');
-    expect(answer?.message.granted).toBe(false);
+    const [response] = sent(again.hear(voteRequest({ from: 'c', term: 1 })), 'vote.response');
+    expect(response?.message.granted).toBe(false);
   });
 
   it('can be given again in the next term', () => {
     const chart = new RaftChart({ restored: restored(3, [], 'b') });
-    const [answer] = sent(chart.hear(voteRequest({ from: 'c', term: 4 })), 'vote.response');
-    expect(answer?.message).toMatchObject({ granted: true, term: 4 });
+    const [response] = sent(chart.hear(voteRequest({ from: 'c', term: 4 })), 'vote.response');
+    expect(response?.message).toMatchObject({ granted: true, term: 4 });
   });
 
   it('is not given once the term has a leader', () => {
@@ -223,8 +223,8 @@ describe('Paper 5.2: one vote a term', () => {
     chart.step({ type: 'election.timeout' });
     expect(chart.state).toBe('follower.waiting');
     chart.hear(appendRequest({ from: 'b', term: 2 }));
-    const [answer] = sent(chart.hear(voteRequest({ from: 'c', term: 2 })), 'vote.response');
-    expect(answer?.message.granted).toBe(false);
+    const [response] = sent(chart.hear(voteRequest({ from: 'c', term: 2 })), 'vote.response');
+    expect(response?.message.granted).toBe(false);
   });
 
   it('a refused candidate does not restart the election timeout', () => {

@@ -272,12 +272,12 @@ describe('Paper 5.3: the logs of figure 7', () => {
     const network = figure7();
     network.elect('l', (from, to) => from === 'l' && to === 'd');
     expect(network.node('l').state).toBe('leader.serving');
-    const [answer] = sent(
+    const [response] = sent(
       figure7()
         .node('d')
         .hear({ type: 'vote.request', from: 'l', term: 8, lastIndex: 10, lastTerm: 6, transfer: false }),
       'vote.response',
     );
-    expect(answer?.message).toMatchObject({ term: 8, granted: false });
+    expect(response?.message).toMatchObject({ term: 8, granted: false });
   });
 });

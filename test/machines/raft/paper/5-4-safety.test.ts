@@ -58,11 +58,11 @@ describe('Paper 5.4.1: election restriction', () => {
     const chart = new RaftChart({ restored: restored(2, logOfTerms(1, 2)) });
     chart.hear(voteRequest({ from: 'b', term: 3, lastIndex: 9, lastTerm: 1 }));
     expect(chart.context.votedFor).toBe(null);
-    const [answer] = sent(
+    const [response] = sent(
       chart.hear(voteRequest({ from: 'c', term: 3, lastIndex: 2, lastTerm: 2 })),
       'vote.response',
     );
-    expect(answer?.message.granted).toBe(true);
+    expect(response?.message.granted).toBe(true);
   });
 
   it('committed entries are in the log of every later leader', () => {

@@ -202,7 +202,7 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     expect(base.index).toBe((far.context.snapshots.checkpoint?.index ?? 0) - 1);
   });
 
-  it('a leader does not keep entries for a follower that has not answered lately', () => {
+  it('a leader does not keep entries for a follower that has not responded lately', () => {
     const chart = servingLeader(OFTEN);
     chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2), write(3)));
     chart.endTurn();
@@ -340,7 +340,7 @@ describe('Paper figure 13: sending a snapshot', () => {
     expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toMatchObject([{ to: 'b' }]);
   });
 
-  it('a follower that does not answer gets heartbeats, and no chunks until it answers', () => {
+  it('a follower that does not respond gets heartbeats, and no chunks until it answers', () => {
     const chart = sendingLeader({ settings: { graceChecks: 1 } });
     chart.endTurn();
     chart.step({ type: 'quorum.timeout' });
@@ -373,8 +373,8 @@ describe('Paper figure 13: sending a snapshot', () => {
       { to: 'b', message: { prevIndex: 0, entries: [], round: 1 } },
       { to: 'c', message: { round: 1 } },
     ]);
-    const answer = chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k', round: 1 });
-    expect(effectsOf(chart.hear(answer), 'reads.confirmed')).toHaveLength(1);
+    const response = chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k', round: 1 });
+    expect(effectsOf(chart.hear(response), 'reads.confirmed')).toHaveLength(1);
   });
 });
 
@@ -382,7 +382,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
   const SNAPSHOT = checkpoint(9, 2);
   const first = chunk({ from: 'b', term: 3, checkpoint: SNAPSHOT, items: [['k', 1]], next: 'k' });
   const second = chunk({ from: 'b', term: 3, checkpoint: SNAPSHOT, after: 'k', items: [['m', 2]] });
-  const answers = (effects: ReturnType<RaftChart['hear']>) =>
+  const responses = (effects: ReturnType<RaftChart['hear']>) =>
     sent(effects, 'snapshot.response').map(({ message: { index, next, done } }) => ({ index, next, done }));
 
   it('1: a leader of an earlier term gets the current term as the response', () => {
@@ -403,20 +403,20 @@ describe('Paper figure 13: receiving a snapshot', () => {
       { after: null, items: [['k', 1]], next: 'k' },
     ]);
     expect(position(effects, 'snapshot.stage')).toBeLessThan(position(effects, 'send'));
-    expect(answers(effects)).toEqual([{ index: 9, next: 'k', done: false }]);
+    expect(responses(effects)).toEqual([{ index: 9, next: 'k', done: false }]);
     expect([chart.context.commitIndex, chart.appliedIndex]).toEqual([0, 0]);
   });
 
   it('a repeated or early chunk is not stored, and the response names the next chunk', () => {
     const chart = follower('b', { term: 3 });
-    expect(answers(chart.hear(second))).toEqual([{ index: 9, next: null, done: false }]);
+    expect(responses(chart.hear(second))).toEqual([{ index: 9, next: null, done: false }]);
     chart.hear(first);
     const again = chart.hear(first);
     expect(effectsOf(again, 'snapshot.stage')).toEqual([]);
-    expect(answers(again)).toEqual([{ index: 9, next: 'k', done: false }]);
+    expect(responses(again)).toEqual([{ index: 9, next: 'k', done: false }]);
     const early = chart.hear({ ...second, after: 'l' });
     expect(effectsOf(early, 'snapshot.stage')).toEqual([]);
-    expect(answers(early)).toEqual([{ index: 9, next: 'k', done: false }]);
+    expect(responses(early)).toEqual([{ index: 9, next: 'k', done: false }]);
   });
 
   it('5: chunks of a later snapshot replace those of an earlier one, and never the reverse', () => {
@@ -424,7 +424,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     chart.hear(first);
     const later = checkpoint(12, 3);
     expect(effectsOf(chart.hear({ ...second, checkpoint: later }), 'snapshot.stage')).toEqual([]);
-    expect(answers(chart.hear({ ...first, checkpoint: later }))).toEqual([
+    expect(responses(chart.hear({ ...first, checkpoint: later }))).toEqual([
       { index: 12, next: 'k', done: false },
     ]);
     expect(effectsOf(chart.hear(first), 'snapshot.stage')).toEqual([]);
@@ -443,12 +443,12 @@ describe('Paper figure 13: receiving a snapshot', () => {
     chart.hear(first);
     const other = { from: 'c', term: 4 };
     const again = [{ index: 9, next: null, done: false }];
-    expect(answers(chart.hear({ ...second, ...other }))).toEqual(again);
+    expect(responses(chart.hear({ ...second, ...other }))).toEqual(again);
     if (restarts) chart = chart.restarted();
-    expect(answers(chart.hear({ ...second, ...other }))).toEqual(again);
+    expect(responses(chart.hear({ ...second, ...other }))).toEqual(again);
     expect(effectsOf(chart.hear({ ...first, ...other }), 'snapshot.stage')).toHaveLength(1);
     if (restarts) chart = chart.restarted();
-    expect(answers(chart.hear({ ...second, ...other }))).toEqual([{ index: 9, next: null, done: true }]);
+    expect(responses(chart.hear({ ...second, ...other }))).toEqual([{ index: 9, next: null, done: true }]);
   });
 
   it('stores a new term before the chunk that brings it', () => {
@@ -463,8 +463,8 @@ describe('Paper figure 13: receiving a snapshot', () => {
     const chart = follower('b', { term: 3 });
     chart.hear(first);
     const restarted = chart.restarted();
-    expect(answers(restarted.hear(first))).toEqual([{ index: 9, next: 'k', done: false }]);
-    expect(answers(restarted.hear(second))).toEqual([{ index: 9, next: null, done: true }]);
+    expect(responses(restarted.hear(first))).toEqual([{ index: 9, next: 'k', done: false }]);
+    expect(responses(restarted.hear(second))).toEqual([{ index: 9, next: null, done: true }]);
   });
 
   it('6: a log that contains the last entry of the snapshot is kept, with all later entries', () => {
@@ -472,7 +472,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     const chart = follower('b', { term: 3, restored: restored(2, log) });
     const effects = chart.hear(second);
     expect(types(effects)).toEqual(['send', 'apply', 'timer.set']);
-    expect(answers(effects)).toEqual([{ index: 9, next: null, done: true }]);
+    expect(responses(effects)).toEqual([{ index: 9, next: null, done: true }]);
     expect(chart.entries).toEqual(log);
     expect([chart.context.commitIndex, chart.appliedIndex]).toEqual([9, 9]);
   });
@@ -488,7 +488,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
       'state.restore',
       'timer.set',
     ]);
-    expect(answers(effects)).toEqual([{ index: 9, next: null, done: true }]);
+    expect(responses(effects)).toEqual([{ index: 9, next: null, done: true }]);
     expect(chart.context.log).toMatchObject({ base: { index: 9, term: 2 }, length: 9 });
     expect([chart.context.commitIndex, chart.appliedIndex]).toEqual([9, 9]);
     expect(chart.restarted().context.log).toEqual(chart.context.log);
@@ -509,7 +509,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     chart.hear(second);
     const effects = chart.hear(chunk({ from: 'b', term: 3, checkpoint: checkpoint(5, 1) }));
     expect(types(effects)).toEqual(['send', 'timer.set']);
-    expect(answers(effects)).toEqual([{ index: 5, next: null, done: true }]);
+    expect(responses(effects)).toEqual([{ index: 5, next: null, done: true }]);
   });
 
   it('waits while a checkpoint of the state that it replaces is being written', () => {
@@ -517,9 +517,9 @@ describe('Paper figure 13: receiving a snapshot', () => {
     chart.hear(appendRequest({ from: 'b', term: 3, entries: logOfTerms(1, 1, 1), commitIndex: 3 }));
     chart.endTurn();
     chart.hear(first);
-    expect(answers(chart.hear(second))).toEqual([{ index: 9, next: 'k', done: false }]);
+    expect(responses(chart.hear(second))).toEqual([{ index: 9, next: 'k', done: false }]);
     chart.completeCheckpoint();
-    expect(answers(chart.hear(second))).toEqual([{ index: 9, next: null, done: true }]);
+    expect(responses(chart.hear(second))).toEqual([{ index: 9, next: null, done: true }]);
   });
 
   it('counts as a heartbeat: a candidate follows the leader, and a follower takes over the membership', () => {

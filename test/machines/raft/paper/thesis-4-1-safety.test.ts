@@ -183,8 +183,8 @@ describe("a leader's reply to a change of members", () => {
     const all = network('abc', 'x');
     ask(all, 'a', { learners: ['x'] });
     all.settle();
-    const [answer] = told(ask(all, 'a', wished));
-    expect(answer).toMatch(new RegExp(`^${text}`));
+    const [response] = told(ask(all, 'a', wished));
+    expect(response).toMatch(new RegExp(`^${text}`));
   });
 
   it('more members than allowed', () => {

@@ -106,7 +106,7 @@ describe('Paper 5.2, thesis 4.2.3: a follower campaigns one to two election time
   });
 });
 
-describe('Thesis 6.2: a leader that a majority does not answer steps down (CheckQuorum)', () => {
+describe('Thesis 6.2: a leader that a majority does not respond steps down (CheckQuorum)', () => {
   it('at the second check without responses, because the votes of the election count for the first', () => {
     const chart = freshLeader();
     const first = chart.step({ type: 'quorum.timeout' });

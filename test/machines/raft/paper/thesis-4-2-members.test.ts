@@ -125,7 +125,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     ]);
     chart.hear(accepted({ from: 'd', term: 1, index: 2 }));
     chart.step({ type: 'quorum.timeout' });
-    expect(ask()).toEqual(['11 d does not answer the leader, so it cannot become a voter now']);
+    expect(ask()).toEqual(['11 d does not respond to the leader, so it cannot become a voter now']);
     chart.hear(accepted({ from: 'd', term: 1, index: 2 }));
     expect(ask()).toEqual([]);
     expect(formatMembership(chart.context.membership)).toBe('abcd<abc');
@@ -245,7 +245,7 @@ describe('Thesis 4.2.3: servers that were removed', () => {
     expect(b.state).toBe('follower.waiting');
     const { log, term } = all.node('c').context;
     const last = { lastIndex: log.length, lastTerm: 1 };
-    const [answer] = sent(b.hear(preVoteRequest({ from: 'c', term, ...last })), 'prevote.response');
-    expect(answer?.message.granted).toBe(false);
+    const [response] = sent(b.hear(preVoteRequest({ from: 'c', term, ...last })), 'prevote.response');
+    expect(response?.message.granted).toBe(false);
   });
 });

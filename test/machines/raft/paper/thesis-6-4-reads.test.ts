@@ -34,7 +34,7 @@ describe('Thesis 6.4: a read is served after a majority has confirmed the leader
     expect(
       effectsOf(chart.hear(accepted({ from: 'b', term: 1, index: 1, round: 1 })), 'reads.confirmed'),
     ).toEqual([]);
-    // c does not answer. A few milliseconds later the leader asks the others, too.
+    // c does not respond. A few milliseconds later the leader asks the others, too.
     chart.step({ type: 'batch.timeout' });
     expect(sent(chart.endTurn(), 'append.request').map(({ to, message }) => [to, message.round])).toEqual([
       ['d', 1],

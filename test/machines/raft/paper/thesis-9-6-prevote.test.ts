@@ -73,8 +73,8 @@ describe('Thesis 9.6: PreVote', () => {
   it('may be granted to several, for nothing is promised', () => {
     const chart = new RaftChart();
     for (const from of ['b', 'c', 'b']) {
-      const [answer] = sent(chart.hear(preVoteRequest({ from, term: 0 })), 'prevote.response');
-      expect(answer?.message).toEqual({ type: 'prevote.response', term: 0, granted: true });
+      const [response] = sent(chart.hear(preVoteRequest({ from, term: 0 })), 'prevote.response');
+      expect(response?.message).toEqual({ type: 'prevote.response', term: 0, granted: true });
     }
   });
 

@@ -39,7 +39,7 @@ function passOn(client, body) {
     passedOn.delete(number);
     sulking = is('sulk');
     const code = body.type === 'read' ? 11 : 0;
-    reply(client, body.msg_id, { type: 'error', code, text: 'n1 does not answer' });
+    reply(client, body.msg_id, { type: 'error', code, text: 'n1 does not respond' });
   }, 200);
   passedOn.set(number, { client, msgId: body.msg_id, timer, body });
   send('n1', { type: 'pass', number, request: body });

@@ -1,15 +1,15 @@
 import type { EventOf } from '../chart.ts';
-import type { ClientAnswer } from '../maelstrom/events.ts';
+import type { ClientResponse } from '../maelstrom/events.ts';
 import { ERROR, type ForwardedOutcome, type LeaderOutcome } from '../operations.ts';
 import type { OpenRequest, RequestContext } from './context.ts';
 import type { RequestEffect, RequestEvent, SettledRead, Submission } from './events.ts';
 
-/** How requests are answered: with the leader's outcome, or with an error of this node. */
+/** How requests end: with the leader's outcome, or with an error of this node. */
 
 type Outcomes = EventOf<RequestEvent, 'outcomes.received'>;
 type Failure = EventOf<RequestEvent, 'deadline.passed' | 'queue.full' | 'node.failed'>;
 
-/** Whether every open request has its answer in these outcomes. */
+/** Whether every open request has its response in these outcomes. */
 export function reportsAll(context: RequestContext, { outcomes }: Outcomes): boolean {
   if (outcomes.length < context.open) return false;
   let count = 0;
@@ -17,33 +17,33 @@ export function reportsAll(context: RequestContext, { outcomes }: Outcomes): boo
   return count === context.open;
 }
 
-/** Answers the requests whose outcomes these are. */
-export function answerSome(context: RequestContext, { outcomes, servedBy }: Outcomes): RequestEffect[] {
-  const answers = new Answers();
+/** Responds to the requests whose outcomes these are. */
+export function respondToSome(context: RequestContext, { outcomes, servedBy }: Outcomes): RequestEffect[] {
+  const responses = new Responses();
   for (const { number, index, outcome } of outcomes) {
     const request = openAt(context, number, index);
-    if (request !== null) answers.add(request, outcome, index, servedBy);
+    if (request !== null) responses.add(request, outcome, index, servedBy);
   }
-  return answers.effects;
+  return responses.effects;
 }
 
-/** Removes the answered requests. A read that was served too early stays, and is forwarded again. */
-export function removeAnswered(context: RequestContext, { outcomes }: Outcomes): Partial<RequestContext> {
+/** Removes the settled requests. A read that was served too early stays, and is forwarded again. */
+export function removeSettled(context: RequestContext, { outcomes }: Outcomes): Partial<RequestContext> {
   const { first } = context;
   const requests = context.requests.slice();
   let { open } = context;
   for (const { number, index } of outcomes) {
     const request = requests[number - first];
     if (request == null) continue;
-    const isAnswer = index >= request.minIndex;
-    if (isAnswer) open -= 1;
+    const isSettled = index >= request.minIndex;
+    if (isSettled) open -= 1;
     const reachedIndex = Math.max(request.reachedIndex ?? 0, index);
-    requests[number - first] = isAnswer ? null : { ...request, reachedIndex };
+    requests[number - first] = isSettled ? null : { ...request, reachedIndex };
   }
   return { requests, open };
 }
 
-/** The open request with this number, if an outcome at `index` answers it. */
+/** The open request with this number, if an outcome at `index` settles it. */
 function openAt({ first, requests }: RequestContext, number: number, index: number): OpenRequest | null {
   const request = requests[number - first];
   return request != null && index >= request.minIndex ? request : null;
@@ -59,15 +59,15 @@ export function transfersTo(leader: string, { kind, first, requests }: RequestCo
 }
 
 /**
- * Answers all open requests with an error.
+ * Responds to all open requests with an error.
  * @param isDefinite whether the operations certainly did not happen
  */
-export function answerAll(
+export function respondToAll(
   { requests }: RequestContext,
   event: Failure,
   isDefinite: boolean,
 ): RequestEffect[] {
-  const answers = new Answers();
+  const responses = new Responses();
   const indefinite = event.type === 'node.failed' ? ERROR.crash : ERROR.timeout;
   const code = isDefinite ? ERROR.temporarilyUnavailable : indefinite;
   const promise = isDefinite ? 'the operation did not happen' : 'the operation may or may not have happened';
@@ -78,28 +78,28 @@ export function answerAll(
     const text = isBehind
       ? `the log reached only index ${reachedIndex}; the read needs index ${minIndex}`
       : `${event.text}; ${promise}`;
-    answers.add(request, { type: 'error', code, text }, null, null);
+    responses.add(request, { type: 'error', code, text }, null, null);
   }
-  return answers.effects;
+  return responses.effects;
 }
 
-/** Collects the answers of one step, for clients and for reads by token. */
-class Answers {
-  readonly #answers: ClientAnswer[] = [];
+/** Collects the responses of one step, for clients and for reads by token. */
+class Responses {
+  readonly #responses: ClientResponse[] = [];
   readonly #reads: SettledRead[] = [];
   readonly #postponed: Submission[] = [];
 
   add(request: Submission, outcome: LeaderOutcome, index: number | null, servedBy: string | null): void {
     const { client, msgId, reader } = request;
     if (outcome.type === 'read_large') this.#postponed.push({ ...request, bytes: outcome.bytes });
-    else if (reader === null) this.#answers.push({ client, msgId, outcome, index });
+    else if (reader === null) this.#responses.push({ client, msgId, outcome, index });
     else this.#reads.push({ reader, outcome, index, servedBy });
   }
 
   get effects(): RequestEffect[] {
     const effects: RequestEffect[] = [];
-    if (this.#reads.length > 0) effects.push({ type: 'reads.answered', reads: this.#reads });
-    if (this.#answers.length > 0) effects.push({ type: 'answer', answers: this.#answers });
+    if (this.#reads.length > 0) effects.push({ type: 'reads.settled', reads: this.#reads });
+    if (this.#responses.length > 0) effects.push({ type: 'respond', responses: this.#responses });
     if (this.#postponed.length > 0) effects.push({ type: 'reads.postponed', reads: this.#postponed });
     return effects;
   }

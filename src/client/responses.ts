@@ -3,12 +3,12 @@ import { parseJson } from '../../machines/json.ts';
 import type { Request } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 
-/** What the answers of a node mean, and the errors without an answer. */
+/** What the responses of a node mean, and the errors without a response. */
 
 /** The header of the session: a read shows the state at this index or later. */
 export const INDEX = 'actorum-index';
 
-/** The conflict store names its mode in this header of each answer about keys. */
+/** The conflict store names its mode in this header of each response about keys. */
 export const MODE = 'actorum-mode';
 
 /** A request that was carried out. */
@@ -25,7 +25,7 @@ export type Reply = {
   readonly mode: string | null;
 };
 
-/** A complete answer: of an HTTP request, or of one call of a batch. */
+/** A complete response: of an HTTP request, or of one call of a batch. */
 export type Answer = {
   readonly status: number;
   /** @param name in lower case */
@@ -56,7 +56,7 @@ export type Failure = {
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
 /**
- * Interprets a complete answer.
+ * Interprets a complete response.
  * @param seen the highest index that the session had seen when the request was sent
  */
 export function classify(request: Request, answer: Answer, seen: number): Reply | Failure {
@@ -79,7 +79,7 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
     const why = 'the node belongs to another cluster, or was restored from a backup';
     return unusable(`the response is from index ${index}, but this client has seen index ${seen}: ${why}`);
   }
-  // A proxy that compresses answers puts W/ before the tag.
+  // A proxy that compresses responses puts W/ before the tag.
   const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
   return {
     status,
@@ -92,8 +92,8 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
 }
 
 /**
- * Interprets an answer that is no success. Only a node's error is definite, and each has the field `applied`. Any other
- * answer comes from a proxy, which may have passed the request on, and may have a route again soon.
+ * Interprets a response that is no success. Only a node's error is definite, and each has the field `applied`. Any other
+ * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
 export function refusal(request: Request, { status, header, body }: Answer): Failure {
   const { text, applied, value, accepts, issues, filling } = (body ?? {}) as {
