@@ -34,7 +34,7 @@ test('everything arrives when it is due, in the order of due times and then of s
   );
 });
 
-test('what is sent on arrival travels too, and what was forgotten never arrives', () => {
+test('delivers messages sent during a delivery, but not discarded ones', () => {
   const line = new DelayLine(() => performance.now());
   const arrived: string[] = [];
   line.sendAt(performance.now() + 5, () => {

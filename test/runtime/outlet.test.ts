@@ -193,7 +193,7 @@ describe('an acknowledgement that waits for the disk', () => {
     expect(released()[1]).toEqual(acknowledgement({ term: 3, index: 5, round: 3 }));
   });
 
-  it('says in a new term only that this node follows the leader, without an index', () => {
+  it('acknowledges only the leader, and no index, in a new term', () => {
     const disk = new LateDisk();
     const { outlet, released } = writing(disk);
     outlet.take(later);

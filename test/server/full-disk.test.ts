@@ -230,7 +230,7 @@ it('a full disk refuses a deletion that it cannot record, and accepts its parts'
   expect(cluster.failure('n1')).toBe(null);
 });
 
-describe.runIf(SOAK)('a member that has no room for a deletion that it has missed', () => {
+describe.runIf(SOAK)('a member that has no disk space for a deletion that it has missed', () => {
   it.for(['more space', 'an empty directory'])('stays up, and recovers with %s', async (remedy, { skip }) => {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
@@ -312,7 +312,7 @@ describe.runIf(SOAK)('a member that has no room for a deletion that it has misse
   });
 });
 
-describe.runIf(SOAK)('a member that has no room for a snapshot beside its old state', () => {
+describe.runIf(SOAK)('a member that has no disk space for a snapshot beside its old state', () => {
   it.for(['more space', 'an empty directory'])('stops, and recovers with %s', async (remedy, { skip }) => {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);

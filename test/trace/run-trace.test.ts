@@ -24,7 +24,7 @@ function ordered() {
   return { order, records };
 }
 
-test('what comes a little late takes its place; time never goes back; nothing is lost', () => {
+test('sorts slightly late records into place, keeps time monotonic, and loses none', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(30), fc.nat(200)), { maxLength: 60 }), (comings) => {
       const { order, records } = ordered();
@@ -50,7 +50,7 @@ test('what comes a little late takes its place; time never goes back; nothing is
   );
 });
 
-test('what comes last comes out without anything after it', () => {
+test('emits the last record without waiting for another', () => {
   const { order, records } = ordered();
   order.take(record(0, 1));
   vi.advanceTimersByTime(200);
@@ -88,7 +88,7 @@ test('each node counts from its own start; in the trace of the bench all count f
   ]);
 });
 
-test('a corrupt line is a gap; what has no header is no trace', () => {
+test('a corrupt line becomes a gap, and input without a header is refused', () => {
   const records = taken([
     ['n1', header(1000)],
     ['n2', 'hello'],

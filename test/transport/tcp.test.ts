@@ -138,7 +138,7 @@ describe('addresses', () => {
     await delivers(n3, moved, 'n2');
   });
 
-  it('a node that listens on all interfaces is reached where it comes from', async () => {
+  it('a node that listens on all interfaces is reached at the source address of its connection', async () => {
     const n1 = await open('n1');
     const n2 = await open('n2', { listen: '0.0.0.0:0', peers: { n1: n1.address } });
     await delivers(n1, n2, 'n2');
@@ -206,7 +206,7 @@ describe('strangers', () => {
     expect(n1.messages).toEqual([]);
   });
 
-  it('a connection that says nothing is closed', async () => {
+  it('a connection that sends nothing is closed', async () => {
     const n1 = await open('n1');
     expect(await say(n1, '')).toBe('');
     await eventually(() =>

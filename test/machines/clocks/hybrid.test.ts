@@ -39,7 +39,7 @@ describe('a hybrid clock (Kulkarni et al. 2014, figure 5)', () => {
     expect(receive(last, at(1601, 0), 1100, 500)).toEqual({ accepted: false, aheadMs: 501 });
   });
 
-  it('does not follow one wrong time into the far future', () => {
+  it('is not moved into the far future by one wrong timestamp', () => {
     const year = 365 * 86_400_000;
     let time = tick(HYBRID_ZERO, 1000);
     const receipt = receive(time, at(1000 + year, 0), 1000, 500);

@@ -94,7 +94,7 @@ const drained: MaelstromEvent = { type: 'drain.completed' };
 const reply = (body: object, dest = 'c1', src = 'n1') => ({ type: 'reply', src, dest, body });
 
 describe('awaitingInit', () => {
-  it('answers init as number 0, then starts the node', () => {
+  it('replies to init with msg_id 0, then starts the node', () => {
     const io = start();
     expect(io.send(init)).toEqual([
       reply({ type: 'init_ok', in_reply_to: 1, msg_id: 0 }, 'c0'),
@@ -119,7 +119,7 @@ describe('awaitingInit', () => {
     expect(io.send(echo(5))).toMatchObject([{ body: { msg_id: 0 } }]);
   });
 
-  it('refuses every request with error 11 under the name in dest, without a number, so that init_ok has number 0', () => {
+  it('refuses requests with error 11, using their dest as src and no msg_id, so that init_ok gets msg_id 0', () => {
     const io = start();
     const text = 'this node is not initialized yet; send init first';
     const refused = (inReplyTo: number | string) =>
@@ -135,7 +135,7 @@ describe('awaitingInit', () => {
     expect(io.send(init)).toMatchObject([{ body: { type: 'init_ok', msg_id: 0 } }, { type: 'start' }]);
   });
 
-  it('answers a malformed init with error 12, and accepts a valid one afterwards', () => {
+  it('refuses a malformed init with error 12, and accepts a valid one afterwards', () => {
     const io = start();
     expect(io.send(badInit)).toEqual([
       reply({ type: 'error', code: 12, text: 'no node_id', in_reply_to: 1 }, 'c0'),
@@ -188,7 +188,7 @@ describe('serving', () => {
     ]);
   });
 
-  it('executes a request without msg_id, and drops its answer without using a number', () => {
+  it('executes a request that has no msg_id, but sends no reply and uses up no msg_id', () => {
     const io = start();
     io.send(init);
     expect(io.send(requests(request(null), request(2)))).toMatchObject([
@@ -211,7 +211,7 @@ describe('serving', () => {
     expect(io.context().nodeId).toBe('n1');
   });
 
-  it('throws an error when there are more answers than open requests', () => {
+  it('throws an error when there are more responses than open requests', () => {
     const io = start();
     io.send(init, requests(request(2)), responses(response(2)));
     expect(() => io.send(responses(response(2)))).toThrow('1 responses for 0 open requests');
@@ -219,7 +219,7 @@ describe('serving', () => {
 });
 
 describe('draining and closed', () => {
-  it('sends the remaining answers, refuses new requests, and exits once', () => {
+  it('sends the remaining replies, refuses new requests, and exits once', () => {
     const io = start();
     io.send(init, requests(request(2), request(3)));
     expect(io.send(inputEnded)).toEqual([{ type: 'drain' }]);

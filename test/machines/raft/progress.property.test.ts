@@ -63,7 +63,7 @@ function keepsOrder(before: Progress, after: Progress): void {
 }
 
 describe("what a leader knows about a follower's log", () => {
-  it('never decreases, never exceeds the truth, and does not depend on the order and number of responses', () => {
+  it('never decreases or exceeds what the follower has, even if responses are reordered or duplicated', () => {
     const script = pair.chain((logs) =>
       fc
         .array(fc.tuple(fc.nat({ max: logs.leader.length }), fc.nat({ max: 5 })), {

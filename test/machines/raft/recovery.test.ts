@@ -8,7 +8,7 @@ describe('a follower that has lost entries', () => {
   /** The leader says that this follower once had five entries. Its log is empty. */
   const proofOfLoss = appendRequest({ from: 'b', term: 1, prevIndex: 5, prevTerm: 1, match: 5 });
 
-  it('writes that it is recovering before it answers, and remembers it after a restart', () => {
+  it('persists its recovering state before it responds, and keeps it after a restart', () => {
     const chart = follower('b');
     const effects = chart.hear(proofOfLoss);
     expect(effectsOf(effects, 'recovery')).toEqual([{ type: 'recovery', node: 'a', isOver: false }]);
@@ -17,7 +17,7 @@ describe('a follower that has lost entries', () => {
     expect(chart.restarted().context.snapshots.recovering).not.toBe(0);
   });
 
-  it('writes the end of its recovery, and that its vote of this term is taken', () => {
+  it('persists the end of its recovery, and marks its vote in this term as used', () => {
     const chart = follower('b');
     chart.hear(proofOfLoss);
     const readmits = chart.context.snapshots.recovering;

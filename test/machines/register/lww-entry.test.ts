@@ -51,7 +51,7 @@ describe('the order of entries', () => {
     expect(compareEntries(written(1, 'z'), written(2, 'a'))).toBeLessThan(0);
   });
 
-  it('prefers with equal timestamps the deletion, and otherwise the value with the later text', () => {
+  it('breaks a timestamp tie in favour of a deletion, and then of the value whose text sorts last', () => {
     expect(compareEntries(removed(1), written(1, 'z'))).toBeGreaterThan(0);
     expect(compareEntries(written(1, 'b'), written(1, 'a'))).toBeGreaterThan(0);
     expect(compareEntries(written(1, { b: 1, a: 2 }), written(1, { a: 2, b: 1 }))).toBe(0);

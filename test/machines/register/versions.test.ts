@@ -33,7 +33,7 @@ const lastObservation = ({ observations, pasts }: World) =>
   expect.fail('no client has seen the last event');
 
 describe('on a single node', () => {
-  it('the first write of a client is its event 1, that of another client is concurrent, and a context replaces its events', () => {
+  it('first writes of two clients are concurrent, and a write with a context replaces the versions in it', () => {
     const first = put(NO_VERSIONS, 'a', []);
     expect(first.vc).toEqual([['c1', 1]]);
     const both = put(first.versions, 'b', [], 'c2');

@@ -46,7 +46,7 @@ it('a defragmentation shrinks the file, and keeps the commits before, during and
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
 });
 
-it('an aborted defragmentation lets commits pass its copy, and the next one keeps them', async () => {
+it('commits do not wait for an aborted defragmentation, and survive the next one', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);
@@ -87,7 +87,7 @@ it('stores and finds keys of the greatest length', async () => {
   await engine.close();
 });
 
-it('reads what a map holds while the tree grows and shrinks, and finds no corruption (seed 5)', async () => {
+it('reads the same records as a reference map while the tree grows and shrinks, and finds no corruption (seed 5)', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-tree-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'data.mdb');

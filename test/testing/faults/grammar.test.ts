@@ -3,7 +3,7 @@ import { drawInjections, formatNemesis, readNemesis } from '../../../src/testing
 import { FAULTS } from '../../../src/testing/faults/index.ts';
 
 describe('--nemesis', () => {
-  it('takes faults with parameters and rates, and fills in what is left out', () => {
+  it('parses faults with parameters and rates, and fills in defaults', () => {
     expect(readNemesis('kill@0.5, partition:one-way@2,loss:0.2,reorder')).toEqual([
       { fault: 'kill', parameter: null, perSecond: 0.5 },
       { fault: 'partition', parameter: 'one-way', perSecond: 2 },
@@ -30,7 +30,7 @@ describe('--nemesis', () => {
   });
 
   // A seed whose faults could not be formatted would have no replay command.
-  it('reads what it has formatted, for everything that seeds draw', () => {
+  it('parses its own output, for all randomly generated faults', () => {
     const met = new Set<string>();
     for (let seed = 0; seed < 300; seed += 1) {
       const drawn = drawInjections(seed, FAULTS);

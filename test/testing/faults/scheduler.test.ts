@@ -17,7 +17,7 @@ function injected(nemesis: string): string[] {
 }
 
 describe('the faults of a simulation', () => {
-  it('are told when they begin and once when they end, of the same nodes, at the latest by the healing', () => {
+  it('are reported once at their start and once at their end, with the same nodes, and end when the cluster heals', () => {
     const told = injected('kill@1,pause@1,partition@1,loss:0.1').map((line) =>
       line.split(' ').slice(1).join(' '),
     );

@@ -154,7 +154,7 @@ describe('cas', () => {
     expect(verdictOf(history().whole(1, 'cas', 'x', 'fail', { value: [1, 2], ...refused }))).toBe('illegal');
   });
 
-  test('any other error is no read and no write', () => {
+  test('any other error counts as neither a read nor a write', () => {
     const h = history()
       .whole(0, 'write', 'x', 'ok', { value: 1 })
       .whole(1, 'cas', 'x', 'fail', { value: [1, 2], error: 'temporarily-unavailable' })

@@ -28,14 +28,14 @@ function claiming(kind: typeof eventually, actors: { bob: AnyStateMachine; loop?
   }) as Model;
 }
 
-it('"eventually" finds a run that goes round for ever', () => {
+it('"eventually" finds a run that loops forever', () => {
   const model = claiming(eventually, { loop: looping(), bob: receiver });
   expect(formatTrace(...inParts(model, check(model)))).toMatch(
     /and then, forever:\n +\d +loop +after 1 s +asking\n +\d +loop +after 1 s +waiting$/,
   );
 });
 
-it('"eventually" lets every message arrive', () => {
+it('"eventually" assumes that every message is delivered', () => {
   const loop = looping([sendTo(({ system }) => system.get('receiver/bob'), { type: 'X' })]);
   expect(check(claiming(eventually, { loop, bob: receiver }))).toMatchObject({ verdict: 'holds' });
 });

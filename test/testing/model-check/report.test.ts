@@ -43,7 +43,7 @@ it('a counterexample takes precedence over a goal that an earlier search has mis
   expect(combine([missed, countTo(3, NOT_THREE)]).property).toBe(NOT_THREE.name);
 });
 
-it('a counterexample of Raft tells its prelude, its steps and the final logs without JSON', () => {
+it('a Raft counterexample shows its setup, its steps and the final logs as plain text', () => {
   const model = (PLANTED.find(({ name }) => name.includes('earlier term')) as PlantedBug).model();
   const text = formatReport('raft', [{ model, bounds: '', result: check(model) }], 0);
   expect(text).toContain('n1 gets a write, and reaches no other node.');

@@ -85,7 +85,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     }
   });
 
-  test('runs in one mode when asked to, with the clocks that it is told', async () => {
+  test('runs in a single mode on request, with the given clocks', async () => {
     const { code, results } = await tested(null, [
       ...['--mode', 'lww', '--clock-offset-ms', 'n1=600000,n2=-600000'],
       ...TWO_NODES,
@@ -117,7 +117,7 @@ describe.concurrent('a conflict store that does not', () => {
     },
   );
 
-  test('loses acknowledged writes when its nodes forget what they have said', async () => {
+  test('loses acknowledged writes when its nodes lose their state', async () => {
     const { code, results } = await refuted('forgets', [...KILLED, '--mode', 'vv']);
     expect(code).toBe(1);
     expect(survivalOf(results).lost).toBeGreaterThan(0);

@@ -76,7 +76,7 @@ it('a process that is killed and starts again still has its slow disk and its wr
 });
 
 // A node that was paused for more than 10 s was reported as one that did not recover.
-it('a paused process gets its faults when it resumes, and nobody blames it for its silence', async () => {
+it('a paused process gets its faults when it resumes, and is not reported as unresponsive', async () => {
   const { process, notes, faulty, node } = begin();
   const resume = faulty.target.pause(node);
   node.slowMs = [0, 500];

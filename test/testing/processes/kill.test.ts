@@ -17,7 +17,7 @@ function tested(fault: string | null, args: readonly string[], durable = DURABLE
 }
 
 describe.concurrent('nodes that are killed', () => {
-  test('come back to what they wrote down, and every fault is in the history with its end', async () => {
+  test('restart with their stored data, and the history records the start and end of every fault', async () => {
     const { code, history, results, text } = await tested(null, [
       '--nemesis',
       'kill:leader',
@@ -55,7 +55,7 @@ describe.concurrent('nodes that are killed', () => {
   });
 
   // The crash ends the run. Otherwise this test would time out.
-  test('have crashed when they do not come back, with the end of their stderr', async () => {
+  test('are reported as crashed if they fail to restart, with the end of their stderr', async () => {
     const { code, results, text } = await tested('stays-away', [
       '--nemesis',
       'kill:leader',
@@ -71,7 +71,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(text).toContain('cannot read my log');
   });
 
-  test('all at once, by a rate: all are down, all come back, and nothing is lost', async () => {
+  test('all at once, at a given rate: every node restarts, and no data is lost', async () => {
     const { code, history, results } = await tested(null, ['--nemesis', 'kill-all@3']);
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);

@@ -44,7 +44,7 @@ describe.concurrent('a node that does not start', () => {
     expect(text).toContain('its first line does not begin with #!');
   });
 
-  test('because its answers stay in a buffer, or do not say what they answer', async () => {
+  test('because its replies are not flushed, or lack in_reply_to', async () => {
     const silent = program('silent', '#!/bin/sh\nexec cat > /dev/null\n');
     const reply = '{"src":"n1","dest":"c1","body":{"type":"init_ok"}}';
     const blind = program('blind', `#!/bin/sh\nread line; echo '${reply}'; exec cat > /dev/null\n`);
@@ -55,7 +55,7 @@ describe.concurrent('a node that does not start', () => {
   });
 });
 
-test('a command line that is nearly right is answered with the right one', async () => {
+test('a nearly correct command line gets a suggestion', async () => {
   const file = program('node', '#!/bin/sh\n');
   await expect(ran([file])).rejects.toMatchObject({ hint: `to test this program, write --bin ${file}` });
   await expect(inspectCommand(['no-such-run.jsonl'])).rejects.toThrow(/^no-such-run.jsonl does not exist$/);

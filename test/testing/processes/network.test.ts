@@ -144,7 +144,7 @@ describe('messages between nodes', () => {
     expect(net.links.cutLinks).toEqual([]);
   });
 
-  test('to a node that is down are lost, as are requests of clients, which nobody refuses', () => {
+  test('to a node that is down are dropped silently, as are client requests', () => {
     const { net, nodes, heard, send, violations } = network();
     const [, down] = nodes;
     if (down !== undefined) down.running = false;

@@ -35,7 +35,7 @@ async function tell(node: NodeProcess, condition: string): Promise<void> {
   execSync(`until ${condition}; do sleep 0.05; done`, { cwd: root, timeout: 60_000 });
 }
 
-test('what a node wrote before it was killed is read to the end, but for half a line; nobody calls it a crash', async () => {
+test('the output of a killed node is read up to its last complete line, and no crash is reported', async () => {
   const { node, lines, exits } = start(
     "process.stdout.write('x\\n'.repeat(300) + 'half', () => fs.writeFileSync('written', ''))",
   );
@@ -57,7 +57,7 @@ test('a node that ended by itself just before it was killed has crashed', async 
   expect(exits).toEqual(['exited with status 3']);
 });
 
-test('a node that stands still does nothing, goes on where it was, and can be stopped as it stands', async () => {
+test('a paused node does nothing until it resumes, and can be stopped while paused', async () => {
   const { node, lines } = start("process.stdout.write('heard\\n')");
   await until(() => lines.includes('ready'));
   node.pause();

@@ -31,7 +31,7 @@ test.each([50, 3000])('%i operations a second begin, also when timers are coarse
   expect(begun / seconds / rate).toBeLessThan(1.05);
 });
 
-test('when all workers are busy, the lost time is let go', async () => {
+test('does not catch up on time lost while all workers were busy', async () => {
   const pace = new Pace(100, new Prng(1), () => performance.now());
   expect(await load(pace, 1, 2000, 1999)).toBe(1);
   // Had every missed moment been kept, 200 operations would now begin at once.
@@ -40,7 +40,7 @@ test('when all workers are busy, the lost time is let go', async () => {
   expect(begun).toBeLessThan(140);
 });
 
-test('after the end nothing begins, and whoever waits is sent home', async () => {
+test('starts no operation after the end, and releases waiting workers', async () => {
   const pace = new Pace(1, new Prng(1), () => performance.now());
   const first = pace.turn();
   const second = pace.turn();

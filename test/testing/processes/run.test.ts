@@ -65,7 +65,7 @@ test('a program that is none ends the run', async () => {
   expect(run.findings.kept[0]?.text).toContain('could not be started: spawn');
 });
 
-test('an interrupt while the cluster comes up ends the run at once, and blames nobody', async () => {
+test('an interrupt during startup ends the run at once, and reports no node as faulty', async () => {
   const interrupt = new AbortController();
   // The test times out if the run waits for this.
   const run = new Run(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), host(interrupt.signal));

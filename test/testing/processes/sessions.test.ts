@@ -29,7 +29,7 @@ function countMovedSessions(run: Ran): number {
 }
 
 describe.concurrent('sessions', () => {
-  test('that are kept are told so, each guarantee with how much was checked', async () => {
+  test('that hold are reported, with the number of checks for each guarantee', async () => {
     // On a busy machine, the sessions need more time to move.
     const run = await caught(
       (seconds) => tested(null, ['--time-limit', String(Math.max(seconds, 1.5))]),
@@ -77,7 +77,7 @@ describe.concurrent('sessions', () => {
     );
   });
 
-  test('cannot go on a reply without an index: that is a violation of the protocol', async () => {
+  test('treat a reply without an index as a protocol violation', async () => {
     const { code, text, results } = await tested('bare', ['--time-limit', '0.4', ...TWO_NODES]);
     expect(code).toBe(1);
     expect(results.anomalies.every(({ type }) => type === 'protocol')).toBe(true);
@@ -95,7 +95,7 @@ test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a b
   }
 });
 
-test('a run without reads by token checks what there is', async () => {
+test('a run without token reads checks the remaining guarantees', async () => {
   const run = await tested(null, ['--mix', '0:1:0:0', '--time-limit', '0.8', ...TWO_NODES, ...LOW_RATE]);
   expect(run.code).toBe(0);
   expect(run.text).toMatch(/ryw_reads +none was served/);

@@ -52,7 +52,7 @@ it('shows the operations of an anomaly, and the messages that carry their reques
   expect(rowsOf(run).length).toBeLessThan(60);
 });
 
-it('says so if the log has no room for the anomaly, and needs no bodies', () => {
+it('reports an anomaly that did not fit in the message log, and works without message bodies', () => {
   expect(lamportFigure(staleRun(new MessageLog(500)), [])).toMatch(
     /No messages around.*5,000 messages.*first 500 were/,
   );

@@ -118,7 +118,7 @@ describe('actorum sim --workload lww-kv', () => {
     return { code, printed };
   }
 
-  it('tells what the mode has lost, and replays by the command that it names', async () => {
+  it('reports the writes that the mode lost, and prints a command that replays the run', async () => {
     const args = ['--mode', 'lww', '--seed', '5', '--time-limit', '2', '--node-count', '3'];
     const { code, printed } = await run(...args);
     expect(code).toBe(0);

@@ -53,7 +53,7 @@ function found(
 const LOST = /acknowledged writes survive a crash/;
 
 describe('the disk checker', () => {
-  it('lets what was not acknowledged be there or not, write by write', () => {
+  it('allows each unacknowledged write to be present or absent', () => {
     for (const raft of [
       { term: 1, votedFor: 'n2', entries: [FIRST] },
       { term: 2, entries: [FIRST] },
@@ -88,7 +88,7 @@ describe('the disk checker', () => {
     expect(() => checker.restarted(found(2, raft))).toThrow(LOST);
   });
 
-  it('sees a disk that takes back what it gave back once', () => {
+  it('detects a disk that loses data which it had already recovered', () => {
     const { checker, append } = checkedDisk();
     append(1, FIRST);
     checker.restarted(found(2, { entries: [FIRST] }));
@@ -109,7 +109,7 @@ describe('the disk checker', () => {
     );
   });
 
-  it('knows what an installed snapshot takes the place of', () => {
+  it('accounts for the data that an installed snapshot replaces', () => {
     const { checker, disk, append, sync } = checkedDisk();
     append(1, FIRST, SECOND);
     const checkpoint = { ...CHECKPOINT, index: 7, term: 3 };

@@ -64,7 +64,7 @@ describe('a simulated drive', () => {
     ]);
   });
 
-  it('loses in a crash what was not synced, and the end of that sync never comes', () => {
+  it('loses unsynced writes in a crash, and never completes their sync', () => {
     const { drive, sync, commit, holds } = driveWith(1);
     const ends = commit(BATCH);
     expect(drive.crash('lost')).toBe(0);
@@ -115,7 +115,7 @@ describe('a simulated drive', () => {
     expect(met.size).toBeGreaterThan(4);
   });
 
-  it('has no room for what is new while it is full, and lets go of what is old', () => {
+  it('refuses new data while it is full, but allows deletions', () => {
     const { drive, sync, commit, holds } = driveWith(1);
     commit(BATCH);
     sync();

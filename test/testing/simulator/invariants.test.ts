@@ -95,19 +95,19 @@ describe('the invariants of a simulation', () => {
     expect(() => apply(invariants, 'n2', 2, [entry(2, 2)])).toThrow(/State Machine Safety/);
   });
 
-  it('see a leader that lacks what is committed', () => {
+  it('detect a leader that lacks committed entries', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1)]);
     expect(() => invariants.check('n2', leader(2, []))).toThrow(/Leader Completeness/);
   });
 
-  it('see a commit index that goes back', () => {
+  it('detect a commit index that decreases', () => {
     const invariants = new Invariants();
     invariants.check('n1', { ...follower(1, [entry(1, 1)]), context: context(1, [entry(1, 1)], 1) });
     expect(() => invariants.check('n1', follower(1, [entry(1, 1)]))).toThrow(/never goes back/);
   });
 
-  it('let a restarted node learn again what is committed', () => {
+  it('allow a restarted node to relearn the commit index', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1)]);
     invariants.forget('n1');
@@ -115,7 +115,7 @@ describe('the invariants of a simulation', () => {
     expect([invariants.committedCount, invariants.restores]).toEqual([1, 0]);
   });
 
-  it('let a node get to an index by a snapshot, if it holds what the log makes of the registers', () => {
+  it('accept a snapshot whose registers match the log up to its index', () => {
     const entries = [entry(1, 1), entry(1, 2)];
     for (const [value, fault] of [
       [2, null],
@@ -131,7 +131,7 @@ describe('the invariants of a simulation', () => {
     }
   });
 
-  it('see a checkpoint that a node starts from and that is not what was applied', () => {
+  it('detect a restart from a checkpoint that differs from the applied state', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1), entry(1, 2)]);
     invariants.forget('n1');
@@ -148,7 +148,7 @@ describe('the invariants of a simulation', () => {
     );
   });
 
-  it('see two changes of membership at a time, but not in a log that nobody leads', () => {
+  it('detect two concurrent membership changes, but only in the log of a leader', () => {
     const three = { voters: VOTERS, outgoing: [], learners: [] };
     const changes = [
       member(1, { ...three, learners: ['n4'] }),

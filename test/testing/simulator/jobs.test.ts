@@ -163,7 +163,7 @@ describe('actorum sim --jobs', () => {
     },
   );
 
-  it('reaches no verdict, and says for which seed, when a run has an error of ours', async () => {
+  it('reaches no verdict after an internal error, and names the seed', async () => {
     const task = { options: null, isStock: false, wanted: null } as unknown as Task;
     const reply = replyTo(task);
     expect(reply.outcome).toBe(null);

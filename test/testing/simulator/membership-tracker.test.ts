@@ -5,7 +5,7 @@ import { MembershipTracker } from '../../../src/testing/simulator/membership-tra
 const at = (index: number, ...voters: string[]) => ({ index, membership: membershipOf(voters) });
 
 describe('the roster', () => {
-  it('lets as many disks be corrupt as a cluster can do without', () => {
+  it('corrupts only as many disks as the cluster can tolerate', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);
     expect(memberships.canLose('n2', 0)).toBe(true);
@@ -15,13 +15,13 @@ describe('the roster', () => {
     expect(memberships.canLose('n4', 0)).toBe(false);
   });
 
-  it('never lets the only node be corrupt, nor one of two', () => {
+  it('never corrupts a disk in a cluster of one or two nodes', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2')]);
     expect(memberships.canLose('n1', 0)).toBe(false);
   });
 
-  it('thinks of what stands in any log, and of what was asked for', () => {
+  it('considers the memberships in every log, and requested changes', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2', 'n3')]);
     expect(memberships.canLose('n3', 0)).toBe(true);
@@ -33,7 +33,7 @@ describe('the roster', () => {
     expect(memberships.canLose('n3', 7000)).toBe(true);
   });
 
-  it('knows whether others can make up for an old copy of a disk', () => {
+  it('determines whether the other nodes can compensate for a stale disk', () => {
     const memberships = new MembershipTracker();
     const isCovered = (...others: string[]) => memberships.needsOneOf(new Set(others), 'n1');
     memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);

@@ -9,7 +9,7 @@ function runAll(schedule: Schedule): void {
 }
 
 describe('the schedule', () => {
-  it('runs by due time, and what is due together in the order in which it was asked for', () => {
+  it('runs tasks by due time, and simultaneous ones in the order of scheduling', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20)), (delays) => {
         const schedule = new Schedule();
@@ -26,7 +26,7 @@ describe('the schedule', () => {
     );
   });
 
-  it('does not run what was cancelled', () => {
+  it('does not run a cancelled task', () => {
     const schedule = new Schedule();
     const ran: string[] = [];
     const cancelled = schedule.after(1, () => ran.push('cancelled'));
@@ -36,7 +36,7 @@ describe('the schedule', () => {
     expect(ran).toEqual(['kept']);
   });
 
-  it('counts time from when something is asked for, also from within what runs', () => {
+  it('measures a delay from the time of scheduling, even inside a running task', () => {
     const schedule = new Schedule();
     const times: number[] = [];
     schedule.after(5, () => {
@@ -47,7 +47,7 @@ describe('the schedule', () => {
     expect(times).toEqual([5, 10]);
   });
 
-  it('stops before what is due later, and time has then come as far as it was told', () => {
+  it('advances the clock to the given time, without running later tasks', () => {
     const schedule = new Schedule();
     let ran = false;
     schedule.after(10, () => {

@@ -84,7 +84,7 @@ describe('messages between simulated nodes', () => {
     expect(run).toThrow('a message was changed after it was sent: it is now {"src":"n1"');
   });
 
-  it('may get their sender as `from`, by whoever takes them', () => {
+  it('allow the receiver to add the sender as `from`', () => {
     const { network, run, open, arrived } = wire();
     open();
     const body: { [name: string]: string } = { type: 'append' };

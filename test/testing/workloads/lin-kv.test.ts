@@ -52,7 +52,7 @@ describe('what an answer says', () => {
     expect(outcome('write', error(22))).toEqual({ type: 'fail', error: 'code 22: why' });
   });
 
-  test('a read tells its value, also when that is null; replies of ryw-kv tell more', () => {
+  test('a read records its value, even null, and ryw-kv replies add further fields', () => {
     expect(outcome('read', { type: 'read_ok', value: null })).toEqual({ type: 'ok', value: null });
     expect(outcome('write', { type: 'write_ok' })).toEqual({ type: 'ok' });
     expect(outcome('write', { type: 'write_ok', commit_index: 4 })).toEqual({ type: 'ok', shownIndex: 4 });
@@ -80,7 +80,7 @@ describe('what a reply may look like', () => {
     ['echo', { type: 'echo_ok', echo: 'x', in_reply_to: 1 }],
     ['cas', { type: 'error', code: 22, in_reply_to: 1 }],
     ['cas', { type: 'error', code: 22, text: 'no', more: true, in_reply_to: 1 }],
-  ])('%s may be answered so', (request, reply) => {
+  ])('accepts a valid reply to %s', (request, reply) => {
     expect(problem(request, reply)).toBeUndefined();
   });
 
@@ -89,7 +89,7 @@ describe('what a reply may look like', () => {
     ['read', { type: 'read_ok', value: 1, ts: 1, in_reply_to: 1 }, 'with the field "ts"'],
     ['read', { type: 'write_ok', in_reply_to: 1 }, 'with type "write_ok" instead of "read_ok"'],
     ['write', { type: 'write_ok', msg_id: null, in_reply_to: 1 }, '"msg_id" that is not an integer'],
-  ])('%s may not be answered so', (request, reply, text) => {
+  ])('rejects an invalid reply to %s', (request, reply, text) => {
     expect(problem(request, reply)).toContain(text);
   });
 });
@@ -114,7 +114,7 @@ describe('what a reply of ryw-kv may look like', () => {
     ['ryw_read', passed],
     ['ryw_read', { ...passed, reason: 'leader_preferred' }],
     ['ryw_read', { type: 'error', code: 11, text: 'no' }],
-  ])('%s may be answered so', (request, reply) => {
+  ])('accepts a valid reply to %s', (request, reply) => {
     expect(problem(request, reply)).toBeUndefined();
   });
 
@@ -129,7 +129,7 @@ describe('what a reply of ryw-kv may look like', () => {
     ['ryw_read', { ...passed, reason: 'because' }, '"leader_preferred"'],
     ['ryw_read', { ...passed, waited_ms: 3 }, 'with the field "waited_ms"'],
     ['ryw_read', { ...passed, served_by: '' }, 'that is not the name of a node'],
-  ])('%s may not be answered so', (request, reply, text) => {
+  ])('rejects an invalid reply to %s', (request, reply, text) => {
     expect(problem(request, reply)).toContain(text);
   });
 });
@@ -158,7 +158,7 @@ describe('the clients of registers', () => {
     expect(clients.next(0).operation.key).toBe(1);
   });
 
-  test('do what the mix says, the same for the same seed', () => {
+  test('follow the operation mix, deterministically for a seed', () => {
     const drawn = (seed: number) => {
       const clients = clientsOf(linKv, seed, { mix: { read: 6, write: 3, cas: 1 } });
       return Array.from({ length: 2000 }, (_, turn) => clients.next(turn % 4).operation);

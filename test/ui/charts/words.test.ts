@@ -111,7 +111,7 @@ it('finds machines in exports and in exported lists, objects and actors, each on
 });
 
 // A test compares a committed drawing with its machine, and the command line has written the drawing.
-it('draws a machine alike, whichever tool has loaded its module', async () => {
+it('draws the same diagram, whichever tool has loaded the module', async () => {
   const loaded = await loadModule(fileURLToPath(new URL('player.ts', import.meta.url)));
   const [there, here] = [loaded, exported].map((module) => machinesIn(module, 'player').map(modelOf));
   expect(there).toEqual(here);

@@ -66,7 +66,7 @@ it('checks a session at any moment, and plays on from there', () => {
   expect(game.session.hosts[1]?.isDown).toBe(true);
 });
 
-it('opens the heaviest link after a few events, and goes on in frames', () => {
+it('a link with the heaviest settings opens after a few events, and the simulation continues frame by frame', () => {
   const game = new Game(
     readLink('seed=1&node-count=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'),
   );
@@ -76,7 +76,7 @@ it('opens the heaviest link after a few events, and goes on in frames', () => {
   expect(game.session.nowMs).toBeGreaterThan(openedMs);
 });
 
-it('the slowest disk is no failure', () => {
+it('the highest disk latency does not fail the run', () => {
   expect(resultOf('time-limit=1&moves=900:disk:n1:1000,900:write:n1').failure).toBeNull();
 });
 

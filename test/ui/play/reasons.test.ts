@@ -46,7 +46,7 @@ it('finds the lines of every transition, and of its guard', () => {
   }
 });
 
-it('tells the life of a leader, with the eventless transitions', () => {
+it('describes the transitions of a leader, including eventless ones', () => {
   const moves = '700:write:n1,900:read:n1,1100:kill:n2,1100:kill:n3,1100:kill:n4';
   const { notes } = new Session(playground(`moves=${moves}`), 1900);
   expect(notes.filter(({ node }) => node === 'n1').map(({ text }) => text.split(',')[0])).toEqual([

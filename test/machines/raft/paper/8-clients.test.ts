@@ -76,7 +76,7 @@ describe('Paper section 8: client interaction', () => {
     expect(chart.entries.slice(1).map(({ op }) => op)).toEqual([write(3), write(1), write(2)]);
   });
 
-  it('requests for the leadership of another term are ignored', () => {
+  it('requests addressed to the leader of another term are ignored', () => {
     const chart = servingLeader();
     for (const term of [0, 2]) {
       expect(chart.step(proposal({ from: 'b', term }, write(1), READ))).toEqual([]);
@@ -111,7 +111,7 @@ describe('Paper section 8: client interaction', () => {
     ]);
   });
 
-  it('also a message that is rejected shows who leads', () => {
+  it('a follower learns the leader even from a message that it rejects', () => {
     const chart = new RaftChart();
     const effects = chart.hear(appendRequest({ from: 'c', term: 4, prevIndex: 9, prevTerm: 3 }));
     expect(effectsOf(effects, 'leader.changed').at(-1)).toEqual({

@@ -152,7 +152,7 @@ describe('A leader whose disk is much slower than the others (not in the thesis)
     expect(sent(chart.step({ type: 'turn.ended' }), 'campaign.request').map(({ to }) => to)).toEqual(['c']);
   });
 
-  it('stays if its disk has confirmed any write since the last check', () => {
+  it('remains the leader if its disk has confirmed any write since the last check', () => {
     const chart = stalled(['b', 'c', 'd']);
     check(chart);
     chart.sync();
@@ -163,7 +163,7 @@ describe('A leader whose disk is much slower than the others (not in the thesis)
     expect(chart.state).toBe('leader.serving');
   });
 
-  it('stays if a majority got the entry only after the last check, because those disks are slow, too', () => {
+  it('remains the leader if a majority stored the entry only after the last check, because their disks are slow too', () => {
     const chart = stalled(['b', 'c']);
     check(chart);
     acknowledgeAll(chart, ['d']);
@@ -171,7 +171,7 @@ describe('A leader whose disk is much slower than the others (not in the thesis)
     expect(chart.state).toBe('leader.serving');
   });
 
-  it('stays if a majority lacks entries that the leader had written by the last check', () => {
+  it('remains the leader if a majority lacks entries that it had written by the last check', () => {
     const chart = stalled(['b', 'c', 'd']);
     chart.step(proposal({ from: 'a', term: 1, first: 2 }, write(2)));
     chart.step({ type: 'turn.ended' });
@@ -179,7 +179,7 @@ describe('A leader whose disk is much slower than the others (not in the thesis)
     expect(chart.state).toBe('leader.serving');
   });
 
-  it('stays if the others cannot elect a successor without its slow disk', () => {
+  it('remains the leader if the others cannot elect a successor without its slow disk', () => {
     const chart = stalled(['b', 'c', 'd']);
     for (let i = 0; i < 3; i += 1) check(chart, ['b', 'c']);
     expect(chart.state).toBe('leader.serving');

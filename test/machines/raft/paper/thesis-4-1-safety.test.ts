@@ -223,13 +223,13 @@ describe("a leader's reply to a change of members", () => {
     expect(chart.context.dropped.unexpected).toBe(2);
   });
 
-  it('a request for another leadership gets no reply', () => {
+  it('a request addressed to the leader of another term gets no response', () => {
     const chart = servingLeader();
     expect(chart.step(changeRequest(chart, { remove: ['b'] }, { term: 7 }))).toEqual([]);
     expect(formatMembership(chart.context.membership)).toBe('abc');
   });
 
-  it('a leader answers each incarnation of a node once, and no copy of its request, however late', () => {
+  it('a leader responds once to a request from each incarnation of a node, and ignores late duplicates', () => {
     const chart = servingLeader();
     const request = changeRequest(chart, { add: ['d'] }, { number: 5 });
     const requestIn = (incarnation: number) => ({ ...request, by: { ...request.by, incarnation } });

@@ -19,7 +19,7 @@ import {
 import { partition, RaftNetwork } from '../../../support/raft-network.ts';
 
 describe('Thesis 9.6: PreVote', () => {
-  it('a candidate first asks without a new term: it writes nothing, and can still vote for another node', () => {
+  it('a pre-vote starts no term: the candidate persists nothing, and can still vote for another node', () => {
     const chart = new RaftChart({ restored: restored(3, logOfTerms(1, 3)) });
     const effects = chart.step({ type: 'election.timeout' });
     expect(chart.state).toBe('candidate.preVote');
@@ -48,7 +48,7 @@ describe('Thesis 9.6: PreVote', () => {
   });
 
   // With delays of 150 ms, votes were split again and again: a cluster was once without a leader for 11 s.
-  it('lets one of two nodes go first that ask at the same time, so that they do not split the votes', () => {
+  it('breaks the tie between two simultaneous candidates, to avoid a split vote', () => {
     const network = new RaftNetwork(['a', 'b', 'c']);
     network.step('b', { type: 'election.timeout' });
     network.step('a', { type: 'election.timeout' });
@@ -70,7 +70,7 @@ describe('Thesis 9.6: PreVote', () => {
     expect(chart.state).toBe('candidate.preVote');
   });
 
-  it('may be granted to several, for nothing is promised', () => {
+  it('may be granted to several candidates, because a pre-vote is not binding', () => {
     const chart = new RaftChart();
     for (const from of ['b', 'c', 'b']) {
       const [response] = sent(chart.hear(preVoteRequest({ from, term: 0 })), 'prevote.response');
