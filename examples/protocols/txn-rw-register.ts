@@ -10,8 +10,9 @@ import {
 import { assign, enqueueActions, setup } from 'xstate';
 
 /**
- * Strictly serializable transactions by optimistic concurrency control, as in Maelstrom's guide. The whole database is
- * one value in lin-kv. A node reads it, runs all waiting transactions, and commits them with one compare-and-set.
+ * Strictly serializable transactions by optimistic concurrency control. The keys 0, 1, 2, … of lin-kv hold the writes of
+ * each commit. A node reads them into its own registers, runs all waiting transactions, and commits by creating the next
+ * key. Maelstrom's guide starts with the whole database in one key, but then every message grows with the data.
  *
  * Maelstrom never loses a message to or from a service, so the calls need no timeouts.
  */
@@ -22,19 +23,22 @@ type Context = {
   waiting: Request[];
   /** The first of the waiting requests, with the values that they have read. */
   batch: Request[];
-  before: Registers;
-  after: Registers;
+  /** What the batch has written. */
+  writes: Registers;
+  /** The number of commits that were applied to `registers`. */
+  version: number;
+  registers: Registers;
 };
 
-function execute(before: Registers, requests: Request[]) {
-  const after = { ...before };
+function execute({ registers, waiting }: Context) {
+  const writes: Registers = {};
   const perform = ([f, key, value]: RegisterOperation): RegisterOperation => {
-    if (f === 'r') return [f, key, after[key] ?? null];
-    after[key] = value;
+    if (f === 'r') return [f, key, writes[key] ?? registers[key] ?? null];
+    writes[key] = value;
     return [f, key, value];
   };
-  const batch = requests.map((request) => ({ ...request, txn: request.txn.map(perform) }));
-  return { batch, before, after };
+  const batch = waiting.map((request) => ({ ...request, txn: request.txn.map(perform) }));
+  return { batch, writes };
 }
 
 const node = setup({
@@ -42,6 +46,10 @@ const node = setup({
   actors: { rpc },
   guards: { hasWaiting: ({ context }) => context.waiting.length > 0 },
   actions: {
+    apply: assign(({ context }, writes: Registers) => ({
+      registers: { ...context.registers, ...writes },
+      version: context.version + 1,
+    })),
     confirmBatch: enqueueActions(({ context, enqueue }) => {
       for (const request of context.batch) enqueue(reply(request, { type: 'txn_ok', txn: request.txn }));
     }),
@@ -49,7 +57,7 @@ const node = setup({
   },
 }).createMachine({
   id: 'txn-rw-register',
-  context: { waiting: [], batch: [], before: {}, after: {} },
+  context: { waiting: [], batch: [], writes: {}, version: 0, registers: {} },
   on: { txn: { actions: assign({ waiting: ({ context, event }) => [...context.waiting, event] }) } },
   initial: 'idle',
   states: {
@@ -57,21 +65,18 @@ const node = setup({
     reading: {
       invoke: {
         src: 'rpc',
-        input: { dest: 'lin-kv', body: { type: 'read', key: 'database' } },
-        onDone: {
-          target: 'committing',
-          actions: assign(({ context, event }) => execute(event.output.value, context.waiting)),
-        },
-        // The database does not exist yet.
-        onError: { target: 'committing', actions: assign(({ context }) => execute({}, context.waiting)) },
+        input: ({ context }) => ({ dest: 'lin-kv', body: { type: 'read', key: context.version } }),
+        onDone: { target: 'idle', actions: { type: 'apply', params: ({ event }) => event.output.value } },
+        // There is no later commit.
+        onError: { target: 'committing', actions: assign(({ context }) => execute(context)) },
       },
     },
     committing: {
       invoke: {
         src: 'rpc',
-        input: ({ context: { before, after } }) => ({
+        input: ({ context: { version, writes } }) => ({
           dest: 'lin-kv',
-          body: { type: 'cas', key: 'database', from: before, to: after, create_if_not_exists: true },
+          body: { type: 'cas', key: version, from: null, to: writes, create_if_not_exists: true },
         }),
         onDone: { target: 'idle', actions: ['confirmBatch', 'dropBatch'] },
         // Another node has committed since the read.
