@@ -93,7 +93,7 @@ const node = setup({
     }),
     fail: reply(
       ({ context }) => context.request,
-      (_, code: number) => ({ type: 'error' as const, code }),
+      (_, code: number) => ({ type: 'error', code }),
     ),
     refuse: reply({ type: 'error', code: ERROR.unavailable }),
     countVote: assign({ votes: ({ context, event }) => [...context.votes, event.src].sort() }),

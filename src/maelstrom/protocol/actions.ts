@@ -78,9 +78,11 @@ export function reply<
   Event extends EventObject,
   Params extends AnyParams,
   Request extends Sender,
+  // Keeps the `type` that a function returns a literal, while `Request` is still being inferred.
+  Type extends string,
 >(
   request: Computed<Request | null, Context, Current, Params>,
-  body: Computed<ReplyTo<Request>, Context, Current, Params>,
+  body: Computed<ReplyTo<Request> & { type: Type }, Context, Current, Params>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
 export function reply(...given: unknown[]): unknown {
   const body = given.at(-1);
@@ -130,3 +132,13 @@ export const rpc: ActorLogic<Snapshot<AnyEventObject> & { input: Call }, AnyEven
     return { ...ended, status: 'done', output: body };
   },
 };
+
+/**
+ * Returns Maelstrom's error code from the `onError` event of an `rpc`. XState types the error as `unknown`.
+ *
+ * @example
+ * onError: { guard: ({ event }) => errorCode(event) === 20, target: 'missing' }
+ */
+export function errorCode(event: { readonly error: unknown }): number | undefined {
+  return Object(event.error).code;
+}

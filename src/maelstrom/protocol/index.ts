@@ -10,7 +10,15 @@
  * @module actorum/protocol
  */
 
-export { type Call as RpcInput, type Computed, type Destination, reply, rpc, send } from './actions.ts';
+export {
+  type Call as RpcInput,
+  type Computed,
+  type Destination,
+  errorCode,
+  reply,
+  rpc,
+  send,
+} from './actions.ts';
 export {
   type ClusterStatus,
   type NetworkAssumptions,

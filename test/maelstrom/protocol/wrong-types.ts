@@ -1,5 +1,5 @@
 import { setup } from 'xstate';
-import { nodeTypes, reply, send } from '../../../src/maelstrom/protocol/index.ts';
+import { childTypes, nodeTypes, type Requests, reply, send } from '../../../src/maelstrom/protocol/index.ts';
 
 // Only tsc reads this file. The examples show what it must accept.
 setup({ types: nodeTypes<'g-counter', { sum: number }, { type: 'gossip'; sum: number }>() }).createMachine({
@@ -18,4 +18,17 @@ setup({ types: nodeTypes<'g-counter', { sum: number }, { type: 'gossip'; sum: nu
       ],
     },
   },
+});
+
+setup({ types: childTypes<{ request: Requests['echo'] }>() }).createMachine({
+  context: ({ input }) => input,
+  entry: reply(
+    ({ context }) => context.request,
+    ({ context }) => ({ type: 'echo_ok', echo: context.request.echo }),
+  ),
+  exit: reply(
+    ({ context }) => context.request,
+    // @ts-expect-error: the reply of another request
+    ({ context }) => ({ type: 'read_ok', echo: context.request.echo }),
+  ),
 });
