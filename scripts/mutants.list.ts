@@ -237,7 +237,7 @@ export const MUTANTS: readonly Mutant[] = [
   // The conflict store acknowledges only durable writes.
   {
     name: 'conflict store: answered before the write is durable',
-    file: 'src/replica/gossip/leaderless-replica.ts',
+    file: 'src/replica/gossip/conflict-store-replica.ts',
     search: 'this.#send({ responses });',
     replace: 'emit(this.responses, responses);',
     test: 'test/replica/gossip/durable-store.property.test.ts',
@@ -256,9 +256,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'conflict store: a node keeps the incarnation of its directory',
     file: 'src/replica/gossip/conflict-store-replica.ts',
-    search: 'const { incarnationId, isServed } = options.store;',
+    search: 'const { incarnationId, restored, isServed } = options.store;',
     replace:
-      'const { isServed } = options.store, incarnationId = counters.life ?? options.store.incarnationId; this.#hasWritten = counters.life !== null;',
+      'const { restored, isServed } = options.store, { life } = resumeCounting(restored ?? null, options.store.incarnationId, options.incarnation), incarnationId = life ?? options.store.incarnationId; this.#hasWritten = life !== null;',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
     title: 'keeps its promises under an operator',
   },

@@ -1,21 +1,23 @@
+import { Subject } from 'rxjs';
 import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
-import type { Metadata, Summary } from '../../../machines/gossip/messages.ts';
+import { isGossip, type Metadata } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
-import type { ClientRequest } from '../../../machines/maelstrom/events.ts';
+import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { eventOf, type Versions } from '../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
-import type { Ports } from '../../runtime/ports.ts';
-import type { ReplicaOptions, Streams } from '../replica.ts';
-import type { ClusterMetadata } from './cluster-metadata.ts';
+import { PersistFirst } from '../../runtime/persist-first.ts';
+import type { DiskFailure, Ports } from '../../runtime/ports.ts';
+import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
+import { type ClusterMetadata, createMetadata, listMembers } from './cluster-metadata.ts';
 import { ConflictRegisters } from './conflict-registers.ts';
 import { DeletedWrites } from './deleted-writes.ts';
-import { Timestamps } from './item-journal.ts';
+import { Gossip } from './gossip.ts';
+import { ItemJournal, readRecords, resumeCounting, type StoreCounters, Timestamps } from './item-journal.ts';
 import { buildItemId } from './items.ts';
-import { LeaderlessReplica } from './leaderless-replica.ts';
 import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 
@@ -24,17 +26,57 @@ type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
 /** A single node never removes a tombstone with a higher counter, because new counters would have to start above it. */
 const MAX_DROPPED_COUNT = 2 ** 40;
+/** How long an anti-entropy round waits for the peer's reply, as a multiple of the gossip interval. */
+const REPLY_TIMEOUT_INTERVALS = 4;
+/** On a network, a round waits at least this long. With a short interval, a busy peer would otherwise never be in time. */
+const MIN_REPLY_TIMEOUT_MS = 2000;
+/** The delay before the first message to a peer. Under Maelstrom, a message to a node that has not started is an error. */
+const START_DELAY_MS = 500;
+/** The maximum number of responses that may wait for a disk sync. Further requests are rejected without being run. */
+const MAX_HELD_BACK = 10_000;
+export const OVERLOADED: ClientOutcome = {
+  type: 'error',
+  code: ERROR.temporarilyUnavailable,
+  text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,
+};
 
-/** The replica of the conflict store (`lww-kv`). Its registers use timestamps or version vectors. */
-export class ConflictStoreReplica extends LeaderlessReplica {
+/** An output of the replica: responses to clients, a message to a peer, or a callback. */
+type Output =
+  | { readonly done: () => void }
+  | { readonly responses: readonly ClientResponse[] }
+  | { readonly to: string; readonly body: { readonly [name: string]: Json } };
+
+/**
+ * The replica of the conflict store (`lww-kv`), whose registers use timestamps or version vectors. It has no leader: it
+ * serves each request from its local state, and sends its changes to the other nodes after each batch of input.
+ *
+ * If the node has a disk, every output waits until all earlier changes are durable. That includes peer messages,
+ * because peers may remove a tombstone once this node confirms that it has stored it.
+ */
+export class ConflictStoreReplica implements Replica {
+  readonly kind = 'conflict store';
+  readonly responses = new Subject<readonly ClientResponse[]>();
+  readonly failures = new Subject<DiskFailure>();
+  /** Emits each item that has changed, before the change is durable. */
+  readonly changes = new Subject<Item>();
+  readonly isAlone: boolean;
   readonly #ports: Ports;
+  readonly #gossip: Gossip;
+  readonly #queue: PersistFirst<Output>;
+  /** Buffers changes for the disk. Null if the node has no disk, in which case outputs are sent without waiting. */
+  readonly #journal: ItemJournal | null;
+  #onDrained: (() => void) | null = null;
+  /** The number of client responses that are waiting for a disk sync. */
+  #heldBack = 0;
+  /** The metadata that survives restarts (node id, epoch, timestamps), as of start-up. This copy is never updated. */
+  readonly #counters: StoreCounters;
   readonly #id: string;
   readonly #incarnationId: string;
   readonly #deleted: DeletedWrites;
   /** Whether this incarnation has numbered a write. */
   #hasWritten = false;
   /** Whether this node has ever caught up with its current directory. */
-  #isFilled = this.counters.isFilled;
+  #isFilled: boolean;
   /** Whether this node has caught up since it started or became a member, and whether its disk says so. */
   #catchUp: 'open' | 'saving' | 'done' = 'open';
   readonly #registers: ConflictRegisters;
@@ -49,31 +91,163 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     options: ReplicaOptions,
     streams: Streams,
   ) {
-    super(id, cluster, ports, options, streams);
-    const { counters } = this;
+    const { incarnationId, restored, isServed } = options.store;
+    this.isAlone = cluster.length === 1 && !isServed;
     this.#ports = ports;
+    this.#queue = new PersistFirst(ports.disk, {
+      release: (output) => this.#release(id, output),
+      onSync: () => this.endTurn(),
+      onFailure: (failure, waiting) => this.#fail(failure, waiting),
+    });
+    const counters = resumeCounting(restored ?? null, incarnationId, options.incarnation);
+    this.#counters = counters;
+    this.#journal = restored === undefined ? null : new ItemJournal(this.#queue);
     this.#mode = options.store.mode;
     this.#id = id;
-    const { incarnationId, isServed } = options.store;
     this.#incarnationId = incarnationId;
     this.#timestamps = new Timestamps(counters);
+    this.#isFilled = counters.isFilled;
+    this.#gossip = this.#createGossip(cluster, options, streams);
+    this.#journal?.count('epoch', counters.epoch);
     const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
     let from: VersionVector = this.#parent === null ? [] : [this.#parent];
     const keepFloor = (floor: number) => {
-      this.journal?.count('floor', floor);
+      this.#journal?.count('floor', floor);
       const to: VersionVector = [[`${id}@${incarnationId}`, floor]];
-      if (this.#tracksEvents) this.gossip.noteEvent({ from, to });
+      if (this.#tracksEvents) this.#gossip.noteEvent({ from, to });
       from = to;
     };
-    this.#registers = new ConflictRegisters(this.gossip, owner, keepFloor, options.seed, streams.steps);
-    this.#deleted = new DeletedWrites(this.gossip, this.#timestamps, ports.timers, (text) =>
+    this.#registers = new ConflictRegisters(this.#gossip, owner, keepFloor, options.seed, streams.steps);
+    this.#deleted = new DeletedWrites(this.#gossip, this.#timestamps, ports.timers, (text) =>
       emit(streams.notices, { kind: 'deleted keys', text }),
     );
   }
 
+  #createGossip(cluster: readonly string[], options: ReplicaOptions, { steps, notices }: Streams): Gossip {
+    const id = this.#id;
+    const { gossipIntervalMs, tombstoneGraceMs, restored, isServed } = options.store;
+    const { items, lineage } = readRecords(restored ?? null);
+    const metadata = { ...(this.#counters.cluster ?? createMetadata(cluster)), lineage };
+    return new Gossip(
+      {
+        id,
+        startDelayMs: isServed ? 0 : START_DELAY_MS,
+        intervalMs: gossipIntervalMs,
+        replyTimeoutMs: Math.max(
+          REPLY_TIMEOUT_INTERVALS * gossipIntervalMs,
+          isServed ? MIN_REPLY_TIMEOUT_MS : 0,
+        ),
+        graceMs: tombstoneGraceMs,
+        seed: options.seed,
+        epoch: this.#counters.epoch,
+        timers: this.#ports.timers,
+        send: (to, body) => this.#send({ to, body }),
+        nowMs: this.#ports.nowMs,
+        summarize: () => ({ isFilled: this.#isFilled, removedTs: this.#timestamps.removedTs }),
+        onSync: ({ removedTs }) => this.#raiseRemovedTs(removedTs),
+        mayDrop: (item) => this.#mayDrop(item),
+        merge: (item, from) => this.#merge(item, from),
+        onChange: (itemId, text, item) => {
+          this.#journal?.note(itemId, text);
+          if (this.changes.observed) emit(this.changes, item);
+        },
+        onDrop: (item) => this.#forget(item),
+        onEpoch: (epoch) => this.#journal?.count('epoch', epoch),
+        onMetadata: (after, before) => this.#keepMetadata(after, before),
+        onClock: (clock) => this.#journal?.count('clock', clock),
+        onStranger: (name, theirs) => {
+          const text = describeStranger(name, theirs, id, this.#gossip.metadata.value);
+          emit(notices, { kind: 'foreign message', text });
+        },
+        endTurn: () => this.endTurn(),
+      },
+      { items, metadata, clock: this.#counters.clock },
+      steps,
+    );
+  }
+
+  /** The root digest used for anti-entropy. Nodes that have the same items have the same digest. */
+  get digest(): string {
+    return this.#gossip.items.shared.digest('');
+  }
+
+  /** Returns all items stored on this node, including tombstones. */
+  items(): Iterable<Item> {
+    return this.#gossip.items;
+  }
+
+  start(): void {
+    this.#gossip.start();
+    if (this.#tracksEvents) this.resync();
+  }
+
+  deliver(messages: readonly NodeMessage[]): void {
+    for (const message of messages) if (isGossip(message)) this.#gossip.deliver(message);
+  }
+
+  endTurn(): void {
+    if (this.#catchUp === 'open' && this.#tracksEvents) this.#checkCatchUp();
+    if (this.#queue.hasFailed) return;
+    this.#gossip.endTurn();
+    this.#journal?.endTurn();
+    this.#queue.endTurn();
+    if (this.#queue.isClear) this.#finishDraining();
+  }
+
+  /** Calls `completed` once all pending responses have been sent. This waits only for the disk, never for a peer. */
+  drain(completed: () => void): void {
+    this.#onDrained = completed;
+    this.endTurn();
+  }
+
+  #finishDraining(): void {
+    const completed = this.#onDrained;
+    this.#onDrained = null;
+    completed?.();
+  }
+
+  submit(requests: readonly ClientRequest[]): void {
+    const isFull = this.#heldBack >= MAX_HELD_BACK;
+    const responses = requests.map((request) => ({
+      client: request.client,
+      msgId: request.msgId,
+      outcome: isFull ? OVERLOADED : this.#operate(request),
+      index: null,
+    }));
+    this.#heldBack += responses.length;
+    this.#send({ responses });
+  }
+
+  /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */
+  #send(output: Output): void {
+    this.#queue.put(output, this.#journal?.latestSync ?? 0);
+  }
+
+  #release(id: string, output: Output): void {
+    if ('responses' in output) {
+      this.#heldBack -= output.responses.length;
+      emit(this.responses, output.responses);
+    } else if ('done' in output) output.done();
+    else this.#ports.wire.send(id, output.to, output.body);
+  }
+
+  /**
+   * Fails the waiting requests with an indefinite error, because their changes may or may not have reached the disk.
+   */
+  #fail(failure: DiskFailure, waiting: readonly Output[]): void {
+    this.#gossip.stop();
+    const outcome = { type: 'error', code: ERROR.crash, text: failure.text } as const;
+    const responses = waiting.flatMap((output) => ('responses' in output ? output.responses : []));
+    emit(
+      this.responses,
+      responses.map((response) => ({ ...response, outcome })),
+    );
+    emit(this.failures, failure);
+  }
+
   /** Whether the node has a directory that an old copy can replace, and peers that this could harm. */
   get #tracksEvents(): boolean {
-    return this.journal !== null && !this.isAlone;
+    return this.#journal !== null && !this.isAlone;
   }
 
   /** The number of nodes that share the size limit of a key. A single node that can get peers leaves room for one. */
@@ -82,22 +256,22 @@ export class ConflictStoreReplica extends LeaderlessReplica {
   }
 
   get metadata(): ClusterMetadata {
-    return this.gossip.metadata;
+    return this.#gossip.metadata;
   }
 
   /** Whether the node clock includes an event. */
   hasSeen(event: VectorEntry): boolean {
-    return this.gossip.clock.hasSeen(event);
+    return this.#gossip.clock.hasSeen(event);
   }
 
   get peers(): readonly PeerProgress[] {
-    return this.gossip.progress;
+    return this.#gossip.progress;
   }
 
   /** Whether this node has caught up. Only a node with a disk keeps track of that. */
   get readiness(): Readiness {
     const { members, value } = this.metadata;
-    const { strangers } = this.gossip;
+    const { strangers } = this.#gossip;
     if (!members.includes(this.#id)) return { state: 'outside' };
     if (2 * strangers.length > members.length) return { state: 'foreign', peers: strangers };
     if (this.#catchUp === 'done') return { state: 'ready' };
@@ -107,19 +281,9 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     return { state: 'syncing', peers: value.id === null ? members.slice(0, 1) : [], total: 0 };
   }
 
-  override start(): void {
-    super.start();
-    if (this.#tracksEvents) this.resync();
-  }
-
   /** Starts a new sync with every peer at once. `peers` shows when each is complete. */
   resync(): void {
-    this.gossip.resync();
-  }
-
-  override endTurn(): void {
-    if (this.#catchUp === 'open' && this.#tracksEvents) this.#checkCatchUp();
-    super.endTurn();
+    this.#gossip.resync();
   }
 
   #checkCatchUp(): void {
@@ -131,19 +295,20 @@ export class ConflictStoreReplica extends LeaderlessReplica {
     if (metadata.value.id === null) return;
     this.#setFilled(true);
     this.#catchUp = 'saving';
-    this.whenDurable(() => {
+    const done = () => {
       if (this.#catchUp === 'saving') this.#catchUp = 'done';
-    });
+    };
+    this.#send({ done });
   }
 
   #setFilled(isFilled: boolean): void {
     if (isFilled === this.#isFilled) return;
     this.#isFilled = isFilled;
-    this.journal?.count('isFilled', isFilled);
+    this.#journal?.count('isFilled', isFilled);
   }
 
-  protected override keepMetadata(after: Metadata, before: Metadata): void {
-    super.keepMetadata(after, before);
+  #keepMetadata(after: Metadata, before: Metadata): void {
+    this.#journal?.noteMetadata(after, before);
     if (countOf(after.memberships, this.#id) === countOf(before.memberships, this.#id)) return;
     // This node was added or removed. Peers send no writes to a node while it is not a member.
     this.#setFilled(false);
@@ -153,7 +318,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
 
   /** The position from which this incarnation continues; null if its directory has issued no event. */
   get #parent(): VectorEntry | null {
-    const { life, floor } = this.counters;
+    const { life, floor } = this.#counters;
     return life === null || floor === 0 ? null : [`${this.#id}@${life}`, floor];
   }
 
@@ -161,65 +326,59 @@ export class ConflictStoreReplica extends LeaderlessReplica {
   #beginWriting(): void {
     if (this.#hasWritten || !this.#tracksEvents) return;
     this.#hasWritten = true;
-    this.journal?.count('life', this.#incarnationId);
+    this.#journal?.count('life', this.#incarnationId);
     if (this.#parent !== null)
       this.metadata.addIncarnation(`${this.#id}@${this.#incarnationId}`, this.#parent);
   }
 
   /** Returns a key's last-writer-wins entry, or null if it has none. The entry may not be durable yet. */
   entry(name: string): LwwEntry | null {
-    return this.gossip.items.entry(name);
+    return this.#gossip.items.entry(name);
   }
 
   /** Returns a key's versions in version-vector mode. They may not be durable yet. */
   versions(name: string): Versions {
-    return this.gossip.items.versions(name);
+    return this.#gossip.items.versions(name);
   }
 
   /** The number of stored keys, summed over the `lww` and `vv` modes, including tombstones. */
   get size(): number {
-    return this.gossip.items.size;
+    return this.#gossip.items.size;
   }
 
   /** Yields the keys that have a value in the given mode, as canonical JSON, in no particular order. */
   names(mode: Mode): Generator<string, void> {
-    return this.gossip.items.names(mode);
+    return this.#gossip.items.names(mode);
   }
 
-  protected override merge(received: Item, from: string): void {
+  #merge(received: Item, from: string): void {
     const item = this.#deleted.filter(received, from);
     if (item.kind === 'lww') this.#registers.mergeEntry(item.name, item.entry);
     else if (item.kind === 'vv') this.#registers.mergeVersions(item.name, item.versions);
-    if (item !== received) this.gossip.spread(buildItemId(item));
+    if (item !== received) this.#gossip.spread(buildItemId(item));
   }
 
-  protected override mayDrop(item: Item): boolean {
+  /** Whether this node agrees to the removal of a tombstone that is old enough. */
+  #mayDrop(item: Item): boolean {
     if (item.kind === 'lww') return this.#ports.wallMs() / 1000 > item.entry.ts;
     if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
     // Afterwards only the clock shows that these events were deleted.
     return !this.#tracksEvents || item.versions.every((slot) => this.hasSeen(eventOf(slot)));
   }
 
-  protected override forget(item: Item): void {
+  #forget(item: Item): void {
+    this.#journal?.note(buildItemId(item), null);
     this.#registers.forget(item);
     if (item.kind === 'lww') this.#raiseRemovedTs(item.entry.ts);
   }
 
-  protected override summarize() {
-    return { isFilled: this.#isFilled, removedTs: this.#timestamps.removedTs };
-  }
-
-  protected override adopt({ removedTs }: Summary): void {
-    if (removedTs !== null) this.#raiseRemovedTs(removedTs);
-  }
-
-  #raiseRemovedTs(ts: number): void {
-    if (ts <= (this.#timestamps.removedTs ?? -1)) return;
+  #raiseRemovedTs(ts: number | null): void {
+    if (ts === null || ts <= (this.#timestamps.removedTs ?? -1)) return;
     this.#timestamps.remove({ ts });
-    this.journal?.count('removedTs', ts);
+    this.#journal?.count('removedTs', ts);
   }
 
-  protected override operate({ client, op, bytes }: ClientRequest): ClientOutcome {
+  #operate({ client, op, bytes }: ClientRequest): ClientOutcome {
     switch (op.type) {
       case 'set_mode':
         this.#mode = op.mode;
@@ -248,7 +407,7 @@ export class ConflictStoreReplica extends LeaderlessReplica {
   #put(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): ClientOutcome {
     const name = canonical(key);
     const ts = this.#timestamps.next(this.#ports.wallMs(), () => this.entry(name));
-    this.journal?.count('lastTs', this.#timestamps.lastTs);
+    this.#journal?.count('lastTs', this.#timestamps.lastTs);
     if (deleted || !this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
     else {
       this.#beginWriting();
@@ -293,4 +452,14 @@ export class ConflictStoreReplica extends LeaderlessReplica {
   #siblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): ClientOutcome {
     return { type: 'siblings', reply, key, values: this.#registers.readVersions(canonical(key)) };
   }
+}
+
+function describeStranger(name: string, theirs: Metadata, id: string, own: Metadata): string {
+  const describe = (metadata: Metadata) =>
+    metadata.id === null
+      ? `a new cluster of ${listMembers(metadata).join(', ')}`
+      : `the cluster ${metadata.id}`;
+  const advice =
+    own.id === null ? 'start both with the same members' : 'check the addresses and data directories of both';
+  return `${name} belongs to ${describe(theirs)}, and ${id} to ${describe(own)}, so they exchange no keys: ${advice}`;
 }

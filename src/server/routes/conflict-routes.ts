@@ -5,7 +5,7 @@ import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
 import { takePage } from '../../actors/actor-service.ts';
 import { parseBody } from '../../actors/model/bodies.ts';
-import { OVERLOADED } from '../../replica/gossip/leaderless-replica.ts';
+import { OVERLOADED } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
 import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../../wire/http-error.ts';

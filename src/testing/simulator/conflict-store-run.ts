@@ -10,14 +10,19 @@ import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import type { DiskCopy } from '../faults/fault.ts';
+import { isServed } from '../histories/history.ts';
 import type { Figure } from '../workloads/workload.ts';
-import type { EndedCall } from './clients.ts';
+import { NodeAvailability } from './availability.ts';
+import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
 import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
-import { LeaderlessRun } from './leaderless-run.ts';
 import type { SimulationOptions } from './options.ts';
-import { type Phase, type RunResult, until } from './run.ts';
+import { type Phase, type RunResult, SimulatedRun, until } from './run.ts';
 
+/** After the end of all faults, all nodes must hold exactly the same data within this time. */
+const CONVERGENCE_LIMIT_MS = 20_000;
+/** The interval between two comparisons of their data. */
+const PROBE_MS = 50;
 /** After the nodes agree, there are no requests for this time. Nodes may forget tombstones, and nothing else may change. */
 const QUIET_MS = 3000;
 /** How often the run looks for writes that have reached all disks. */
@@ -48,7 +53,8 @@ export type StoreStats = {
 export type StoreSimulationResult = RunResult<StoreStats>;
 
 /** A run of the conflict store: see `simulateConflictStore`. */
-export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements ClusterWatcher {
+export class ConflictStoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
+  readonly #availability = new NodeAvailability({ schedule: this.schedule, hosts: this.cluster.hosts });
   readonly #invariants = new ConflictStoreInvariants();
   readonly #tombstones: [number, number] = [0, 0];
   /** The acknowledged writes that have not been on the disks of all nodes at once. No maintenance may lose the others. */
@@ -63,16 +69,16 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
   #hasWarned = false;
 
   protected override *recover(): Phase {
-    yield* this.converge();
+    yield* this.#converge();
     this.#tombstones[0] = this.#countTombstones();
     if (this.#hasWarned) this.#excuseReturnedWrites();
-    yield* this.readEverything();
-    const [agreed = ''] = this.snapshots(isAlive);
+    yield* this.#readEverything();
+    const [agreed = ''] = this.#snapshots(isAlive);
     yield until(this.schedule.nowMs + QUIET_MS);
     // Nodes do not forget deletions at the same time. They agree again when all have done so.
-    yield* this.awaitAgreement();
+    yield* this.#awaitAgreement();
     this.#tombstones[1] = this.#countTombstones();
-    const after = this.snapshots(isAlive);
+    const after = this.#snapshots(isAlive);
     invariant(
       after.every((snapshot) => snapshot === agreed),
       'without writes no value changes',
@@ -113,7 +119,7 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
   }
 
   protected override onEnd(ended: EndedCall): void {
-    super.onEnd(ended);
+    this.#checkAvailability(ended);
     const { call, outcome, reply, startedMs } = ended;
     if (this.schedule.nowMs >= this.#checkedMs + REPLICATION_CHECK_MS) this.#checkReplication();
     const { operation, node } = call;
@@ -156,7 +162,7 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
 
   /** In mode lww, a last write of a lost disk may return after its deletion, with a warning (decision 0066). */
   #excuseReturnedWrites(): void {
-    const replica = this.survivors[0]?.node?.storeReplica;
+    const replica = this.#survivors[0]?.node?.storeReplica;
     const isUndone = ({ key, ts }: Acknowledged) => {
       const entry = replica?.entry(canonical(key));
       return entry?.event !== undefined && !replica?.hasSeen(entry.event) && entry.ts < (ts ?? 0);
@@ -187,8 +193,89 @@ export class ConflictStoreRun extends LeaderlessRun<StoreStats> implements Clust
     );
   }
 
+  #checkAvailability({ call, startedMs, outcome, isLost }: EndedCall): void {
+    const { syncMs, clientDelayMs } = this.options;
+    // A request may wait for a running sync, and then for its own.
+    if (isLost || 2 * (syncMs + clientDelayMs) > CLIENT_TIMEOUT_MS / 2) return;
+    this.#availability.ended({
+      f: call.operation.f,
+      node: call.node,
+      startedMs,
+      isServed: isServed(outcome),
+    });
+  }
+
+  protected override onFault(): void {
+    this.#availability.update();
+  }
+
+  /** The machines without corrupt disks: all of them run after the end of the faults. */
+  get #survivors(): readonly SimulatedHost[] {
+    return this.cluster.hosts.filter(({ isDown }) => !isDown);
+  }
+
+  /** Waits for the last requests and for the agreement of all nodes, and records the time. */
+  *#converge(): Phase {
+    const healedMs = this.schedule.nowMs;
+    // The last requests may still be on their way, or wait at a node that was paused.
+    yield until(healedMs + CLIENT_TIMEOUT_MS);
+    yield* this.#awaitAgreement();
+    this.recoveryMs = this.schedule.nowMs - healedMs;
+  }
+
+  /**
+   * Waits until all nodes hold the same data. If a disk failed just before the end of the faults, its node has to
+   * restart first. It then lacks its unsynced writes until another node sends them.
+   */
+  *#awaitAgreement(): Phase {
+    let untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
+    // A late message of a node with a corrupt disk may have the only copy of a write.
+    const isSilent = ({ name, isDown }: SimulatedHost) =>
+      !isDown || this.network.arrivedMs(name) + PROBE_MS <= this.schedule.nowMs;
+    const agree = () =>
+      this.cluster.hosts.every(isSilent) &&
+      this.#survivors.every(({ isRunning }) => isRunning) &&
+      new Set(this.#snapshots()).size === 1;
+    while (!agree()) {
+      if (!this.cluster.hosts.every(isSilent)) untilMs = this.schedule.nowMs + CONVERGENCE_LIMIT_MS;
+      invariant(
+        this.schedule.nowMs < untilMs,
+        `all nodes hold the same within ${CONVERGENCE_LIMIT_MS} ms after healing`,
+        () => this.#describeDisagreement(),
+      );
+      yield until(this.schedule.nowMs + PROBE_MS);
+    }
+  }
+
+  #describeDisagreement(): string {
+    const stopped = this.#survivors.find(({ isRunning }) => !isRunning);
+    if (stopped !== undefined) return `${stopped.name} does not run`;
+    const snapshots = this.#snapshots();
+    const other = snapshots.findIndex((snapshot) => snapshot !== snapshots[0]);
+    return `${this.#survivors[0]?.name} and ${this.#survivors[other]?.name} still hold different data`;
+  }
+
+  *#readEverything(): Phase {
+    let waiting = this.#survivors.length;
+    for (const { name } of this.#survivors) {
+      this.clients.finish(name, () => {
+        waiting -= 1;
+      });
+    }
+    yield until(this.schedule.nowMs + CONVERGENCE_LIMIT_MS, () => waiting === 0);
+    invariant(waiting === 0, 'every node responds at once when there are no faults', () => waiting);
+  }
+
+  /** The data of each node as one string. The strings are equal if all data is equal. */
+  #snapshots(isShown: (item: Item) => boolean = () => true): string[] {
+    return this.#survivors.map(({ node }) => {
+      const items = [...(node?.storeReplica?.items() ?? [])];
+      return items.filter(isShown).map(canonical).sort().join('\n');
+    });
+  }
+
   #countTombstones(): number {
-    const items = this.survivors.flatMap(({ node }) => [...(node?.storeReplica?.items() ?? [])]);
+    const items = this.#survivors.flatMap(({ node }) => [...(node?.storeReplica?.items() ?? [])]);
     return items.filter(isTombstone).length;
   }
 }
