@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type AnyMachineSnapshot, assign, createMachine, raise, sendTo, spawnChild } from 'xstate';
 import {
   always,
+  errorCode,
   eventually,
   eventuallyAlways,
   type ProtocolDefinition,
@@ -100,7 +101,7 @@ describe('rpc', () => {
   ])('after a write of %s by %s, n1 reads %j', (dest, writer, expected) => {
     const keep = {
       target: 'done',
-      actions: assign({ result: ({ event }) => event.output?.value ?? event.error.code }),
+      actions: assign({ result: ({ event }) => event.output?.value ?? errorCode({ error: event.error }) }),
     };
     const config = {
       on: { written: '.reading' },
