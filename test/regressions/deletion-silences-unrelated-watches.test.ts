@@ -47,8 +47,17 @@ it('watches of other keys get a write at once, while many watches work through a
   for (const { seen } of busy) expect(seen).toHaveLength(JOB_KEYS.length);
 });
 
-it('a deletion that overflows the history ends only the watches of its keys', () => {
+it('a large deletion, which cannot pause at its end, compares few of its keys with other watches', () => {
+  const store = createStore(JOB_KEYS, 4000);
+  const readStart = vi.fn(() => 'locks/');
+  store.watch(Object.defineProperty(rangeOfPrefix('locks/'), 'from', { get: readStart }));
+  store.deleteJobs();
+  expect(readStart.mock.calls.length).toBeLessThan(JOB_KEYS.length / 10);
+});
+
+it.each([0, 200])('a deletion that overflows the history ends only its own watches (%i more)', (count) => {
   const store = createStore(JOB_KEYS.slice(0, 100), 4000);
+  for (let i = 0; i < count; i += 1) store.watch(rangeOfKey(`locks/${i}`));
   const watches = [JOBS, rangeOfKey('jobs/99'), rangeOfKey('config/a')].map((range) => store.watch(range));
   store.deleteJobs();
   store.write('config/a');

@@ -403,15 +403,17 @@ export class KeyHistory {
 function searchBlock(block: Block, { from, to }: KeyRange): readonly Link[] {
   block.sorted ??= block.links.toSorted((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
   const { sorted } = block;
-  const found = sorted.slice(countBelow(sorted, from), to === null ? undefined : countBelow(sorted, to));
+  const countBelow = (bound: Bytes) => partitionPoint(sorted, ({ key }) => key < bound);
+  const found = sorted.slice(countBelow(from), to === null ? undefined : countBelow(to));
   return found.sort((a, b) => a.position - b.position);
 }
 
-function countBelow(sorted: readonly Link[], key: Bytes): number {
+/** Returns the position of the first item that is not below a bound, by binary search. */
+export function partitionPoint<T>(sorted: readonly T[], isBelow: (item: T) => boolean): number {
   let [low, high] = [0, sorted.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if ((sorted[middle] as Link).key < key) low = middle + 1;
+    if (isBelow(sorted[middle] as T)) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -1,8 +1,8 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { type Bytes, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../util/sliced.ts';
 import { estimateSize, isCorruption } from '../state-items.ts';
-import type { KeyChange, KeyHistory } from './history.ts';
+import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';
 
 /** A watch that catches up gets batches of about this size. A revision is never split. */
@@ -97,7 +97,9 @@ export class KeyWatches {
       return;
     }
     const batches = this.#distribute(history);
-    if (batches === null) return this.#postpone(this.#takeWatchersOf(keys));
+    // An entry cannot pause here, so this searches once for each key or once for each watch, whichever are fewer.
+    if (batches === null)
+      return this.#postpone(keys.length > this.#size ? this.#filterSynced(keys) : this.#takeWatchersOf(keys));
     const postponed: Watcher[] = [];
     for (const [watcher, changes] of batches) {
       if (watcher.state !== 'synced' || watcher.after >= history.revision) continue;
@@ -117,7 +119,7 @@ export class KeyWatches {
 
   /** Lets each watch catch up by itself, after a snapshot or a restore has replaced the history. */
   resynchronize(): void {
-    this.#postpone([this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]));
+    this.#postpone(this.#listSynced());
   }
 
   /** Moves on to the latest revision, with which these watchers must then catch up. */
@@ -125,6 +127,19 @@ export class KeyWatches {
     for (const watcher of watchers) if (watcher.state === 'synced') this.#fallBehind(watcher);
     this.#published = this.#history().revision;
     for (const watcher of watchers) this.#resume(watcher);
+  }
+
+  #listSynced(): readonly Watcher[] {
+    return [this.#ofRanges, ...this.#ofKeys.values()].flatMap((some) => [...some]);
+  }
+
+  /** Returns the synced watchers of any of these keys. The keys of a deleted range are in order, and sort fast. */
+  #filterSynced(keys: readonly Bytes[]): readonly Watcher[] {
+    const sorted = keys.toSorted();
+    return this.#listSynced().filter(({ range }) => {
+      const first = sorted[partitionPoint(sorted, (key) => key < range.from)];
+      return first !== undefined && isInRange(range, first);
+    });
   }
 
   #findSynced(key: Bytes): readonly Watcher[] {
