@@ -47,6 +47,11 @@ export class PersistFirst<T> {
     return this.#waiting.length === 0 && !this.#hasWritten && this.#durableSync === this.#nextSync - 1;
   }
 
+  /** The number of items that wait. */
+  get size(): number {
+    return this.#waiting.length;
+  }
+
   get hasFailed(): boolean {
     return this.#hasFailed;
   }

@@ -113,6 +113,22 @@ describe('what an effect waits for', () => {
     expect(released()).toEqual([refusal]);
   });
 
+  it('a hung disk holds a bounded number of acknowledgements, while each read is still confirmed', () => {
+    const disk = new LateDisk();
+    const { outlet, released } = outletOn(disk);
+    const rounds = 10_000;
+    for (const effect of [acknowledgement({ index: 3 }), entries]) outlet.take(effect);
+    for (let round = 1; round <= rounds; round += 1) {
+      outlet.take(acknowledgement({ round }));
+      outlet.endTurn();
+    }
+    expect(released().at(-1)).toEqual(acknowledgement({ index: 3, round: rounds }));
+    const sent = released().length;
+    disk.complete();
+    expect(released().at(-1)).toMatchObject({ message: { index: 4 } });
+    expect(released().length - sent).toBeLessThan(rounds / 2);
+  });
+
   it('timers wait for no write, and no effect waits for the truncation of the log', () => {
     const { outlet, released } = outletOn(new LateDisk());
     for (const effect of [vote, timer]) outlet.take(effect);

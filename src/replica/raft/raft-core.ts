@@ -122,6 +122,9 @@ type Written = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install';
  */
 export type Released = Exclude<RaftEffect, { type: Written }> | EventOf<RaftEvent, 'log.durable'>;
 
+/** While so many effects wait for the disk, further messages that would wait are dropped. Raft tolerates their loss. */
+const MAX_WAITING_EFFECTS = 4096;
+
 type Acknowledgement = {
   readonly type: 'send';
   readonly to: string;
@@ -202,6 +205,7 @@ export class Outlet {
         return;
       default:
         if (isAcknowledgement(effect)) this.#noteUrgent(effect);
+        if (effect.type === 'send' && this.#wouldOverflow(effect)) return;
         return this.#queue.put(effect, this.#dependsOn(effect));
     }
   }
@@ -259,6 +263,10 @@ export class Outlet {
         // These messages depend only on the term.
         return this.#voteSync;
     }
+  }
+
+  #wouldOverflow(effect: Extract<Released, { type: 'send' }>): boolean {
+    return this.#queue.size >= MAX_WAITING_EFFECTS && !this.#queue.isDurable(this.#dependsOn(effect));
   }
 
   #release(effect: Released): void {
