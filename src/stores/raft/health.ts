@@ -127,6 +127,8 @@ export class HealthMonitor {
   #followers: Report['followers'] = [];
   /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
   #standstill = { index: 0, ticks: 0 };
+  /** The members that were catching up at the latest tick. */
+  #lagging: readonly MemberHealth[] = [];
   #deletionLimit: number | undefined;
   #hasLoggedLackOfSpace = false;
 
@@ -143,6 +145,7 @@ export class HealthMonitor {
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
+    this.#lagging = this.#members().filter(({ catchUp }) => catchUp !== null);
     this.#logLackOfSpace();
     this.sendReport();
     this.#logCatchUps();
@@ -206,7 +209,12 @@ export class HealthMonitor {
       const report = this.#reportOf(peer);
       if (report?.isStalled === false) limits.set(peer, select(report));
     }
-    const limit = reachedByQuorum(membership, (id) => limits.get(id) ?? Number.NEGATIVE_INFINITY);
+    const limit = reachedByQuorum(membership, (id) => {
+      const reported = limits.get(id) ?? Number.NEGATIVE_INFINITY;
+      if (!this.#lagging.some((member) => member.id === id)) return reported;
+      // Its backlog may need all the space that it reports, so it outvotes no other member.
+      return Math.min(reported, ...[...limits.values()].filter((other) => other !== undefined));
+    });
     for (const [id, reported] of limits) if (reported === limit) return { id, limit };
     return own === undefined ? undefined : { id: self, limit: own };
   }

@@ -205,15 +205,18 @@ it.each(RUNS)('a minority with a $name stops nothing, and catches up later (seed
   );
 });
 
-it('a full disk limits the cluster once the majority needs it', async () => {
-  const [healthy, full, hung] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
-  full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
-  hung.condition = { ...HEALTHY, ...FAULTS['hung disk'] };
-  const write = () => ask(healthy.node, { type: 'write', key: 'a', value: 1 });
-  for (let i = 0; i < 10; i += 1) await write();
-  await until('the cluster is full', () => healthy.node.isFull);
-  expect(await write()).toMatchObject({
-    reason: 'diskFull',
-    text: expect.stringContaining('the disk of n2'),
-  });
-});
+it.each(['hung disk', 'slow link'] as const)(
+  'a full disk limits a majority that needs it: %s',
+  async (fault) => {
+    const [healthy, full, faulty] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
+    full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
+    faulty.condition = { ...HEALTHY, ...FAULTS[fault] };
+    const write = () => ask(healthy.node, { type: 'write', key: 'a', value: 1 });
+    for (let i = 0; i < 10; i += 1) await write();
+    await until('the cluster is full', () => write().then(() => healthy.node.isFull));
+    expect(await write()).toMatchObject({
+      reason: 'diskFull',
+      text: expect.stringContaining('the disk of n2'),
+    });
+  },
+);
