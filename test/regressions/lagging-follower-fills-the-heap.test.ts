@@ -3,10 +3,12 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { isEvicted } from '../../machines/raft/log.ts';
+import type { RaftContext } from '../../machines/raft/context.ts';
+import { emptyLog, isEvicted } from '../../machines/raft/log.ts';
 import { AppliedState } from '../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
+import { LagMeter } from '../../src/stores/raft/catch-up.ts';
 import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { askPlainly } from '../server/plain-request.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
@@ -50,6 +52,20 @@ it('a snapshot that pins too many replaced records is given up', () => {
     return applied.chunk('n2', { index: 1, term: 1, membership }, null, 1000) !== null;
   });
   expect([areReadable[5], areReadable[19]]).toEqual([true, false]);
+});
+
+it('a follower whose snapshots are given up repeatedly counts as too slow', () => {
+  const meter = new LagMeter();
+  const verdicts = [1, 1, 1, 1, 2, 2, 3, 3].map((index, second) => {
+    const context = {
+      settings: { retainedBytes: 1e9 },
+      log: emptyLog({ index, term: 1 }),
+      commitIndex: index,
+      progress: { n2: { match: 0, snapshot: { checkpoint: { index } } } },
+    } as unknown as RaftContext;
+    return meter.measure(context, ['n2'], () => null, 1000 * second)[0]?.catchUp?.isTooSlow;
+  });
+  expect(verdicts.slice(-3)).toEqual([false, true, true]);
 });
 
 it('the limit of the heap leaves out the young generation', () => {

@@ -13,7 +13,8 @@ export type CatchUp = {
   readonly receivedBytesPerSecond: number;
   readonly writtenBytesPerSecond: number;
   /**
-   * True if the follower receives less than the cluster writes, or lags by nearly all the log that the leader keeps.
+   * True if the follower receives less than the cluster writes, lags by nearly all the log that the leader may keep, or
+   * needs one snapshot after another.
    */
   readonly isTooSlow: boolean;
 };
@@ -34,12 +35,16 @@ type Sample = {
   readonly writtenBytes: number;
   readonly logBytes: number;
   readonly snapshotBytes: number;
+  /** The number of snapshots that the follower has begun since it fell behind. */
+  readonly attempts: number;
 };
 
 /** The number of samples over which rates are averaged. A follower's rate is judged only once it has this many. */
 const SAMPLES = 6;
 /** A follower counts as too slow if it lags by this fraction of the log that the leader can retain. */
 const RETAINED_SHARE = 0.8;
+/** It also does after so many snapshots, because the leader's disk or heap may end each one before that. */
+const MAX_ATTEMPTS = 2;
 
 /** Runs on the leader, and measures how far each follower is behind and whether it is catching up. */
 export class LagMeter {
@@ -75,6 +80,8 @@ export class LagMeter {
       }
       const snapshot = progress.snapshot === null ? null : sentTo(follower);
       const position = positionOf(progress);
+      const previous = earlier.get(follower)?.at(-1);
+      const isNewSnapshot = progress.snapshot !== null && position !== previous?.position;
       const sample: Sample = {
         atMs: nowMs,
         position,
@@ -82,12 +89,16 @@ export class LagMeter {
         writtenBytes: this.#writtenBytes,
         logBytes: bytesOf(log, Math.max(position, log.base.index) + 1, commitIndex),
         snapshotBytes: snapshot?.bytes ?? 0,
+        attempts: (previous?.attempts ?? 0) + Number(isNewSnapshot),
       };
       const comparable = (earlier.get(follower) ?? []).filter((one) => isSameTransfer(one, sample));
       const samples = [...comparable, sample].slice(-SAMPLES);
       this.#samples.set(follower, samples);
       const rates = ratesOf(samples);
-      const isTooSlow = rates.isTooSlow || sample.logBytes > RETAINED_SHARE * context.settings.retainedBytes;
+      const isTooSlow =
+        rates.isTooSlow ||
+        sample.attempts > MAX_ATTEMPTS ||
+        sample.logBytes > RETAINED_SHARE * context.settings.retainedBytes;
       const catchUp = { ...rates, logBytes: sample.logBytes, snapshot, isTooSlow };
       lags.push({ id: follower, lagEntries, catchUp });
     }
