@@ -127,7 +127,7 @@ export class HealthMonitor {
   #followers: Report['followers'] = [];
   /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
   #standstill = { index: 0, ticks: 0 };
-  /** The members that were catching up at the latest tick. */
+  /** The members that were stalled or catching up at the latest tick. */
   #lagging: readonly MemberHealth[] = [];
   #deletionLimit: number | undefined;
   #hasLoggedLackOfSpace = false;
@@ -145,7 +145,9 @@ export class HealthMonitor {
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
-    this.#lagging = this.#members().filter(({ catchUp }) => catchUp !== null);
+    this.#lagging = this.#members().filter(
+      ({ id, catchUp }) => catchUp !== null || this.#reportOf(id)?.isStalled,
+    );
     this.#logLackOfSpace();
     this.sendReport();
     this.#logCatchUps();
@@ -198,7 +200,7 @@ export class HealthMonitor {
   }
 
   /**
-   * Returns the highest limit that a quorum of working voters allows, and a member that has it. While too few of them
+   * Returns the highest limit that a quorum of voters allows, and a member that has it. While too few of them
    * report one, as just after a start, that is this node's own.
    */
   #findQuorumLimit(own: number | undefined, select: (report: Report) => number | undefined) {
@@ -207,7 +209,7 @@ export class HealthMonitor {
     const limits = new Map([[self, own]]);
     for (const peer of peers) {
       const report = this.#reportOf(peer);
-      if (report?.isStalled === false) limits.set(peer, select(report));
+      if (report !== null) limits.set(peer, select(report));
     }
     const limit = reachedByQuorum(membership, (id) => {
       const reported = limits.get(id) ?? Number.NEGATIVE_INFINITY;

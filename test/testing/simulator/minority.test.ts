@@ -220,3 +220,15 @@ it.each(['hung disk', 'slow link'] as const)(
     });
   },
 );
+
+it('the limit of a stalled member counts if no majority exists without it', async () => {
+  const [healthy, stalled, absent] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
+  stalled.condition = { ...HEALTHY, ...FAULTS['full disk'], ...FAULTS['hung disk'] };
+  for (let second = 0; second < 15; second += 1) {
+    await ask(healthy.node, { type: 'write', key: 'a', value: 1 });
+    await vi.advanceTimersByTimeAsync(1000);
+  }
+  expect(healthy.node.isFull).toBe(false);
+  absent.condition = { ...HEALTHY, linkMs: 1e9 };
+  await until('the cluster is full', () => healthy.node.isFull);
+});
