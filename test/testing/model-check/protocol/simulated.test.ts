@@ -1,0 +1,76 @@
+import { expect, it } from 'vitest';
+import { always, type ProtocolDefinition } from '../../../../src/maelstrom/protocol/index.ts';
+import { findBrokenAssumption } from '../../../../src/testing/faults/assumptions.ts';
+import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
+import { check } from '../../../../src/testing/model-check/check.ts';
+import { drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
+import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
+import { MORE } from '../../../support/more.ts';
+import { generateProtocol, viewOf } from './random-protocol.ts';
+
+const SEEDS = Array.from({ length: 6 * MORE }, (_, index) => index + 1);
+const RUNS = 10;
+/** Some random charts never stop sending. */
+const MAX_STEPS = 100;
+const MAX_STATES = 3000;
+/** The timers of these charts take a few milliseconds, so the faults must be frequent. */
+const FAULTS = readNemesis('kill:sender@0.02,pause@0.02,partition@0.02,loss:0.2,duplicate:0.3,reorder:0.3');
+
+function withInvariant(
+  definition: ProtocolDefinition,
+  holds: (view: string, down: readonly string[]) => boolean,
+): ProtocolDefinition {
+  return {
+    ...definition,
+    properties: [
+      always('the invariant', (nodes, { down }) =>
+        holds(`${Object.values(nodes).map(viewOf)} ${down}`, down),
+      ),
+    ],
+  };
+}
+
+/** The views of one run until it exceeds the bound on crashes. Each violates the invariant that excludes it. */
+function simulate({ definition, bounds }: ReturnType<typeof generateProtocol>, seed: number): string[] {
+  const views: string[] = [];
+  let crashes = 0;
+  let wereDown = 0;
+  const observed = withInvariant(definition, (view, down) => {
+    if (down.length > wereDown) crashes += 1;
+    wereDown = down.length;
+    return crashes <= bounds.crashes && views.push(view) < MAX_STEPS;
+  });
+  const drawn = drawProtocolOptions(seed, { ...definition, nodes: bounds.nodes });
+  const nemesis = FAULTS.filter(
+    (fault, index) => (seed >> index) % 2 === 1 && findBrokenAssumption(definition, fault) === null,
+  );
+  const { failure } = new ProtocolRun(observed, { ...drawn, seconds: 0.1, maxDelayMs: 5, nemesis }).run();
+  if (failure !== null) expect(failure).toContain('"the invariant" does not hold');
+  return views;
+}
+
+it.for(SEEDS)(
+  'check finds every violation that sim finds in the random protocol of seed %i',
+  (seed, { skip }) => {
+    const generated = generateProtocol(seed);
+    const { definition, bounds, prng } = generated;
+    const missing = new Set(
+      Array.from({ length: RUNS }, () => simulate(generated, prng.seed() >>> 1)).flat(),
+    );
+    const last = [...missing].at(-1);
+    const options = { nodes: bounds.nodes, crashes: bounds.crashes, maxStates: MAX_STATES };
+    const collecting = withInvariant(definition, (view) => {
+      missing.delete(view);
+      return true;
+    });
+    const { complete } = check(collecting, { ...options, onProgress: () => missing.size === 0 });
+    if (!complete && missing.size > 0) skip('too large for a complete search');
+    expect([...missing]).toEqual([]);
+    expect(
+      check(
+        withInvariant(definition, (view) => view !== last),
+        options,
+      ).verdict,
+    ).toBe('violated');
+  },
+);
