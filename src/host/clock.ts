@@ -92,7 +92,7 @@ export class NamedTimers {
       return;
     }
     if (armed !== undefined) clearTimeout(armed.handle);
-    const handle = setTimeout(() => this.#check(name), delayMs);
+    const handle = this.#checkAfter(name, delayMs);
     this.#armed.set(name, { dueMs, fire, handle, firesAtMs: dueMs, delays: 0 });
   }
 
@@ -107,18 +107,23 @@ export class NamedTimers {
     for (const name of [...this.#armed.keys()]) this.clear(name);
   }
 
+  /** Node replaces a delay that does not fit into 32 bits with 1 ms, and prints a warning. */
+  #checkAfter(name: string, delayMs: number) {
+    return setTimeout(() => this.#check(name), Math.min(delayMs, 2 ** 31 - 1));
+  }
+
   #check(name: string): void {
     const armed = this.#armed.get(name);
     if (armed === undefined) return;
     const restMs = armed.dueMs - monotonicMs();
     if (restMs > 1) {
       armed.firesAtMs = armed.dueMs;
-      armed.handle = setTimeout(() => this.#check(name), restMs);
+      armed.handle = this.#checkAfter(name, restMs);
       return;
     }
     if (armed.delays < this.#maxDelays && this.#waitsForInput(name, armed.delays)) {
       armed.delays += 1;
-      armed.handle = setTimeout(() => this.#check(name), DELAY_MS);
+      armed.handle = this.#checkAfter(name, DELAY_MS);
       return;
     }
     this.#armed.delete(name);

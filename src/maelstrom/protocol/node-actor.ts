@@ -441,10 +441,14 @@ export class NodeActor {
   }
 }
 
-function findFreeName(taken: ReadonlyMap<string, unknown>, wanted: string): string {
-  let name = wanted;
-  for (let number = 2; taken.has(name); number += 1) name = `${wanted} #${number}`;
-  return name;
+/** Appends a number if the name is taken. It bisects, because a busy node has thousands of equal timers. */
+function findFreeName(names: ReadonlyMap<string, unknown>, wanted: string): string {
+  if (!names.has(wanted)) return wanted;
+  let free = 2;
+  while (names.has(`${wanted} #${free}`)) free *= 2;
+  for (let distance = free / 4; distance >= 1; distance /= 2)
+    if (!names.has(`${wanted} #${free - distance}`)) free -= distance;
+  return `${wanted} #${free}`;
 }
 
 function describeError(error: unknown): string {

@@ -12,7 +12,7 @@ import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-
 
 export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
-type Alarm = { readonly name: string };
+type Alarm = { readonly name: string; readonly dueMs: number };
 
 /** The host's timer for the earliest of the chart's. After a stall, Node would not fire several in their order. */
 const NEXT_TIMER = 'protocol';
@@ -150,9 +150,14 @@ export class ProtocolReplica implements Replica, NodeCore {
     for (const [name, delayMs] of changes) {
       this.#alarms.delete(name);
       if (delayMs === null) continue;
-      const alarm = { name };
+      const alarm = { name, dueMs: nowMs + delayMs };
       this.#alarms.set(name, alarm);
-      queue.add(nowMs + delayMs, alarm);
+      queue.add(alarm.dueMs, alarm);
+    }
+    // Behind a heartbeat, the cancelled timeout of each request would stay for its whole delay.
+    if (queue.size > 2 * this.#alarms.size) {
+      queue.clear();
+      for (const alarm of this.#alarms.values()) queue.add(alarm.dueMs, alarm);
     }
     while (queue.first !== undefined && this.#alarms.get(queue.first.name) !== queue.first) queue.takeFirst();
     const dueMs = queue.firstDueMs;
