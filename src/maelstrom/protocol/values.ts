@@ -34,17 +34,26 @@ export function toJsonText(value: unknown, what: string): string {
   );
 }
 
-/** `Object.isFrozen` would also accept a value of which the chart has frozen only the top level. */
-const deeplyFrozen = new WeakSet<object>();
+/** The sizes of the frozen values. `Object.isFrozen` would also accept one of which only the top level is frozen. */
+const sizes = new WeakMap<object, number>();
+const MAX_DEPTH = 1000;
+/** So many characters take as much memory as a value. */
+const CHARACTERS_PER_VALUE = 8;
 
 /**
  * Makes every change to a value throw, so that an identical object means an unchanged one. It skips actor refs.
+ * @returns the number of values in it
  * @throws ChartError if a part can be neither frozen nor compared
  */
-export function deepFreeze(value: unknown): void {
+export function deepFreeze(value: unknown, depth = 0): number {
   if (typeof value === 'function') refuseValue('a function');
-  if (typeof value !== 'object' || value === null || deeplyFrozen.has(value)) return;
-  if (!isPlain(value) && isActorRef(value)) return;
+  if (typeof value === 'string') return 1 + Math.floor(value.length / CHARACTERS_PER_VALUE);
+  if (typeof value !== 'object' || value === null) return 1;
+  const known = sizes.get(value);
+  if (known !== undefined) return known;
+  if (!isPlain(value) && isActorRef(value)) return 1;
+  if (depth > MAX_DEPTH)
+    throw new ChartError('keeps a value that contains itself in its context; refer to its parts by ids');
   if (hasHiddenState(value)) refuseValue(`an instance of ${value.constructor.name}`);
   const isCollection = value instanceof Map || value instanceof Set;
   if (isCollection && Object.isExtensible(value)) {
@@ -52,8 +61,11 @@ export function deepFreeze(value: unknown): void {
       Object.defineProperty(value, method, { value: refuseChange });
   }
   Object.freeze(value);
-  for (const inner of isCollection ? value.values() : Object.values(value)) deepFreeze(inner);
-  deeplyFrozen.add(value);
+  let size = 1;
+  for (const inner of isCollection ? value.values() : Object.values(value))
+    size += deepFreeze(inner, depth + 1);
+  sizes.set(value, size);
+  return size;
 }
 
 function hasHiddenState(value: object): boolean {

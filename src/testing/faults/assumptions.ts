@@ -38,6 +38,8 @@ type Channel = {
  * and perfect links of Cachin, Guerraoui and Rodrigues, "Reliable and Secure Distributed Programming", section 2.4.
  */
 export class Channels {
+  /** The number of messages whose delay has not passed yet. */
+  delayed = 0;
   readonly #channels = new Map<string, Channel>();
   readonly #isLossy: boolean;
   readonly #isOrdered: boolean;
@@ -58,16 +60,19 @@ export class Channels {
     const channel = this.#channels.get(`${src} ${dest}`) ?? { src, dest, messages: new Map() };
     this.#channels.set(`${src} ${dest}`, channel);
     channel.messages.set(message, false);
+    this.delayed += 1;
     return () => {
+      this.delayed -= 1;
       if (!channel.messages.has(message)) return;
       channel.messages.set(message, true);
-      this.#deliver(channel);
+      // Without an order, a search through all messages in flight would find only this one.
+      this.#deliver(channel, this.#isOrdered ? channel.messages : [[message, true]]);
     };
   }
 
   /** Delivers the messages that need not wait any longer. Call it when a fault has ended, or a node has started. */
   release(): void {
-    for (const channel of this.#channels.values()) this.#deliver(channel);
+    for (const channel of this.#channels.values()) this.#deliver(channel, channel.messages);
   }
 
   /** Loses some messages of a node that has crashed. An ordered link loses only its last ones. */
@@ -82,9 +87,9 @@ export class Channels {
     }
   }
 
-  #deliver({ src, dest, messages }: Channel): void {
+  #deliver({ src, dest, messages }: Channel, candidates: Iterable<[Delivery, boolean]>): void {
     if (!this.#isLossy && !this.#isReachable(src, dest)) return;
-    for (const [message, isDue] of messages) {
+    for (const [message, isDue] of candidates) {
       if (isDue) {
         messages.delete(message);
         message.arrive();

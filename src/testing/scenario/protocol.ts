@@ -1,10 +1,13 @@
+import { greatest } from 'd3-array';
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type {
   ClusterStatus,
   NodeSnapshots,
   ProtocolDefinition,
 } from '../../maelstrom/protocol/definition.ts';
-import { messageOf } from '../../util/format.ts';
+import type { Step } from '../../maelstrom/protocol/node-actor.ts';
+import { deepFreeze } from '../../maelstrom/protocol/values.ts';
+import { counted, messageOf } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { outcomeBy } from '../workloads/maelstrom.ts';
@@ -69,6 +72,23 @@ export function listUnreached(node: AnyStateMachine, reached: ReadonlySet<AnySta
   return [...new Set(unreached)];
 }
 
+/** Describes a context or a message of a strict step that has more than `maxValues`; null if there is none. */
+export function findOversized(
+  { transitions, sent }: Pick<Step, 'transitions' | 'sent'>,
+  maxValues: number,
+): string | null {
+  const describe = (what: string) => `${what} has grown beyond ${counted(maxValues, 'value')}`;
+  for (const { snapshot } of transitions) {
+    const { context } = Object(snapshot);
+    if (deepFreeze(context) <= maxValues) continue;
+    return describe(
+      `a context with the field "${greatest(Object.keys(context), (name: string) => deepFreeze(context[name]))}"`,
+    );
+  }
+  const message = sent.find(({ body }) => deepFreeze(body) > maxValues);
+  return message === undefined ? null : describe(`the message "${message.body.type}"`);
+}
+
 /** The default size of a cluster in `sim` and `check`: three nodes, or as many as the requests name. */
 export function countNodes({ requests }: ProtocolDefinition): number {
   return Math.max(3, ...requests.map(([node]) => Number(/^n(\d)$/.exec(node)?.[1] ?? 0)));
@@ -84,20 +104,24 @@ export function checkReceivers({ requests }: ProtocolDefinition, nodes: readonly
   );
 }
 
-/** @throws UsageError if the property throws */
+/** @throws UsageError if the property throws, or returns a promise */
 export function evaluate(
   { name, holds }: ProtocolProperty,
   nodes: NodeSnapshots,
   status: ClusterStatus,
 ): boolean {
+  let result: unknown;
   try {
-    return Boolean(holds(nodes, status));
+    result = holds(nodes, status);
   } catch (error) {
     throw new UsageError(
       `the property "${name}" throws: ${messageOf(error)}`,
       `it gets an object with the snapshots of ${Object.keys(nodes).join(', ')}`,
     );
   }
+  if (result instanceof Promise)
+    throw new UsageError(`the property "${name}" returns a promise`, 'remove "async", and return a boolean');
+  return Boolean(result);
 }
 
 /** The protocol's workload. Without one, clients send its requests, and only its properties judge a run. */

@@ -1,11 +1,13 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import type { Cause, NodeActor, Step } from '../../maelstrom/protocol/node-actor.ts';
 import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
 import type { TraceSink } from '../../trace/format.ts';
+import { counted } from '../../util/format.ts';
 import { encode } from '../../wire/codec.ts';
 import { Channels } from '../faults/assumptions.ts';
-import { livenessHorizon, workloadOf } from '../scenario/protocol.ts';
+import { findOversized, livenessHorizon, workloadOf } from '../scenario/protocol.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { createServices } from '../workloads/services.ts';
@@ -28,6 +30,8 @@ const HEAD_START_MS = 2000;
 const ARRIVAL_MS = 100;
 /** After a run that has passed, so many steps of each node are repeated. */
 const REPEATED_STEPS = 200;
+/** These end a run in which something doubles, before it fills the heap. */
+const MAX_PER_NODE = { values: 500_000, timers: 50_000, messages: 10_000 };
 
 /** A run of a user's protocol. Its workload's checker and its own properties judge it. */
 export class ProtocolRun extends SimulatedRun<object> {
@@ -55,6 +59,7 @@ export class ProtocolRun extends SimulatedRun<object> {
         this.#determinism.record(...step);
         monitor.observe(...step);
         this.#failOnViolation();
+        this.#failOnGrowth(...step);
       },
       onError(error) {
         throw error;
@@ -124,6 +129,19 @@ export class ProtocolRun extends SimulatedRun<object> {
 
   #failOnViolation(): void {
     if (this.#monitor.violation !== null) throw new RunFailure(this.#monitor.violation);
+  }
+
+  #failOnGrowth(id: string, _cause: Cause, step: Step, { timers }: NodeActor): void {
+    const oversized = findOversized(step, MAX_PER_NODE.values);
+    if (oversized !== null) throw new RunFailure(`${id}: ${oversized}`);
+    if (timers.size > MAX_PER_NODE.timers)
+      throw new RunFailure(`${id} has more than ${counted(MAX_PER_NODE.timers, 'running timer')}`);
+    const maxMessages = MAX_PER_NODE.messages * this.options.nodes;
+    const [message] = step.sent;
+    if (message === undefined || this.#channels.delayed <= maxMessages) return;
+    throw new RunFailure(
+      `more than ${counted(maxMessages, 'message')} are in flight, and ${id} sends another "${message.body.type}"; forward only what is new`,
+    );
   }
 
   protected override *recover(): Phase {

@@ -24,6 +24,8 @@ class Tally {
 }
 
 const send = (dest: string, body: object) => ({ entry: emit({ type: 'send', dest, body }) });
+const ring: unknown[] = [];
+ring.push(ring);
 
 it.each([
   ['invokes a promise', { invoke: { src: fromPromise(async () => 1), onError: 'idle' } }],
@@ -41,6 +43,7 @@ it.each([
     { entry: assign({ size: ({ context }) => context.frozen.list.push(1) }) },
   ],
   ['has an action that returns a promise', { entry: async () => JSON.parse('') }],
+  ['keeps a value that contains itself', { entry: assign({ ring: () => ring }) }],
   ['keeps a function', { entry: assign({ callback: () => () => 1 }) }],
   ['keeps an instance of Uint8Array', { entry: assign({ clock: () => new Uint8Array(3) }) }],
   ['keeps an instance of Tally', { entry: assign({ votes: () => new Tally() }) }],
@@ -51,8 +54,9 @@ it.each([
 });
 
 it('cancels the timers of a state that it leaves, and keeps equal delayed events apart', () => {
-  const { timers } = enter({ entry: [1, 2].map((delay) => raise({ type: 'tick' }, { delay })) });
-  expect([...timers.values()]).toEqual([null, 1, 2]);
+  const delays = Array.from({ length: 20 }, (_, index) => index + 1);
+  const { timers } = enter({ entry: delays.map((delay) => raise({ type: 'tick' }, { delay })) });
+  expect([...timers.values()]).toEqual([null, ...delays]);
 });
 
 it.each([

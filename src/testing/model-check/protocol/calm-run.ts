@@ -6,7 +6,7 @@ import { Prng } from '../../../util/prng.ts';
 import { evaluate, livenessHorizon, type ProtocolProperty } from '../../scenario/protocol.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
 import { type Choose, type Input, type Message, READINGS, rootOf } from './processes.ts';
-import { Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
+import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
 import { fingerprint } from './tables.ts';
 
 /**
@@ -30,6 +30,7 @@ const MAX_ELAPSED_MS = 365 * 86_400_000;
 /** Time passes after so many deliveries, even if the nodes keep answering each other. */
 const MAX_DELIVERIES = 200;
 const BUSY_ROUND_MS = 200;
+const MAX_IN_FLIGHT = 10_000;
 /** Random numbers have so many values, which lets runs share their steps. */
 const RANDOM_VALUES = 32;
 
@@ -133,6 +134,8 @@ export class CalmRun {
     for (let left = MAX_DELIVERIES + this.#messages.length; left > 0; left -= 1) {
       const message = this.#messages.shift();
       if (message === undefined) return;
+      if (this.#messages.length > MAX_IN_FLIGHT)
+        throw new CutOff(`the message "${message.body.type}" keeps multiplying in a run without faults`);
       if (!this.#down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
     }
   }
@@ -212,7 +215,7 @@ export function findTransientGoals(
     return withoutConsole(() => protocol.properties.filter((goal) => isTransient(model, goal)));
   } catch (error) {
     // The caller's own run reports that.
-    if (error instanceof Nondeterminism) return [];
+    if (error instanceof Nondeterminism || error instanceof CutOff) return [];
     throw error;
   }
 }

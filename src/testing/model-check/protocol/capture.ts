@@ -1,5 +1,5 @@
 import type { AnyActorRef, AnyMachineSnapshot } from 'xstate';
-import type { NodeActor } from '../../../maelstrom/protocol/node-actor.ts';
+import type { NodeActor, Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { isActorRef } from '../../../maelstrom/protocol/values.ts';
 import { memoize } from './tables.ts';
 
@@ -37,26 +37,18 @@ export function capture({ actors, timers, calls }: NodeActor): Capture {
 export function identify(snapshot: AnyMachineSnapshot & { readonly input?: unknown }): unknown[] {
   const { machine, status, value, context, output, error, input, children, historyValue = {} } = snapshot;
   const history = Object.entries(historyValue).map(([id, states]) => [id, states.map((state) => state.id)]);
-  return [
-    machine && numberOf(machine.config),
-    status,
-    value,
-    context,
-    output,
-    error,
-    input,
-    children,
-    history,
-  ];
+  return [machine && names.get(machine), status, value, context, output, error, input, children, history];
 }
 
-const numbers = new WeakMap<object, number>();
-let machineCount = 0;
+const names = new WeakMap<object, string>();
 
-/** Two machines may have the same id and the same states. */
-function numberOf(config: object): number {
-  if (!numbers.has(config)) numbers.set(config, ++machineCount);
-  return numbers.get(config) as number;
+/**
+ * Names each new machine after the step that has started it. Two machines may differ only in their closures, and a
+ * factory returns another object in each replay.
+ */
+export function nameMachines(transitions: Step['transitions'], nameStep: () => string): void {
+  for (const [index, { machine }] of transitions.entries())
+    if (machine && !names.has(machine)) names.set(machine, `${nameStep()} ${index}`);
 }
 
 class FixedRef {

@@ -1,3 +1,4 @@
+import { monotonicMs } from '../../../host/clock.ts';
 import { isMemoryNearlyFull, residentBytes } from '../../../host/memory.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
@@ -8,7 +9,7 @@ import { hasRegisters, isLinearizable, LINEARIZABLE } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import { type Counterexample, followSteps, type ProtocolStep, type Run, shrink } from './counterexample.ts';
 import { type Local, ProtocolModel, type Shared } from './model.ts';
-import { Nondeterminism, Reactions } from './reactions.ts';
+import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
 import { SafetyChecker } from './safety.ts';
 import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
 import { memoize } from './tables.ts';
@@ -40,8 +41,6 @@ export type Conclusion =
   | { readonly type: 'never' | 'nondeterminism'; readonly property: string }
   | { readonly type: 'cut off'; readonly reason: string };
 
-class CutOff extends Error {}
-
 /** A liveness property, with what is known to reach it. */
 type Goal = {
   readonly property: ProtocolProperty;
@@ -52,8 +51,8 @@ type Goal = {
 const BATCH = 1000;
 /** Each state of a node costs a replay of its history. */
 const MAX_HISTORY = 2000;
-/** The limits are checked after so much work. A step of a real actor counts more. */
-const POLL = { interval: 4096, newStep: 32 };
+/** The limits are checked after so much work or time. A step of a real actor counts more, and may take long. */
+const POLL = { interval: 4096, intervalMs: 10, newStep: 32 };
 
 /** One check of a protocol. */
 export class ProtocolCheck {
@@ -69,6 +68,7 @@ export class ProtocolCheck {
   readonly #transientGoals: Goal[] = [];
   #search: ProtocolSearch | null = null;
   #work = 0;
+  #polledMs = monotonicMs();
   #isSearching = false;
 
   constructor(protocol: ProtocolDefinition, options: ProtocolCheckOptions) {
@@ -204,7 +204,7 @@ export class ProtocolCheck {
   #advance(search: ProtocolSearch): SearchState[] {
     const { maxStates = Number.POSITIVE_INFINITY } = this.options;
     const known = search.states.length;
-    this.#search = search;
+    if (known > 0 || this.#search === null) this.#search = search;
     if (known > maxStates) throw new CutOff('it has reached the limit on states');
     if (search.depth > MAX_HISTORY) throw new CutOff(`a run has more than ${MAX_HISTORY} steps`);
     this.#poll(4);
@@ -286,8 +286,10 @@ export class ProtocolCheck {
   /** @throws CutOff */
   #poll(work: number): void {
     this.#work += work;
-    if (this.#work < POLL.interval || !this.#isSearching) return;
+    const isLate = work === POLL.newStep && monotonicMs() - this.#polledMs > POLL.intervalMs;
+    if (!this.#isSearching || (this.#work < POLL.interval && !isLate)) return;
     this.#work = 0;
+    this.#polledMs = monotonicMs();
     if (isMemoryNearlyFull()) throw new CutOff('memory is nearly full');
     if (this.options.onProgress?.(this.progress) === true) throw new CutOff('it has reached the time limit');
   }

@@ -20,7 +20,7 @@ export type Counterexample = { readonly property: string; readonly run: Run; rea
 export type ProtocolStep = {
   /** A node or a service. */
   readonly actor: string;
-  /** The body of a message with `src`, or `actorum.timer`, `actorum.crash` or `actorum.start`. */
+  /** The body of a message with `src`, or `actorum.timer`, `actorum.crash`, `actorum.loss` or `actorum.start`. */
   readonly event: JsonEvent;
   /** What the clock, `Math.random()` or a service has returned. */
   readonly choices?: readonly { readonly source: string; readonly value: number }[];
@@ -57,6 +57,8 @@ export function listHappenings({ run, miss }: Counterexample) {
 
 export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
   const actor = model.reactions.cluster.nodes[before.process] ?? (cause as Message).dest;
+  if (cause.type === 'loss')
+    return { actor, event: { type: 'actorum.loss', src: cause.message.src, body: cause.message.body } };
   const event =
     cause.type === 'message'
       ? { ...cause.body, src: cause.src }
@@ -134,6 +136,8 @@ export function tallyMessages({ beginning, transitions }: Run) {
       if (undelivered.includes(cause)) undelivered.splice(undelivered.indexOf(cause), 1);
       else duplicates.push(cause);
     }
+    if (cause.type === 'loss' && undelivered.includes(cause.message))
+      undelivered.splice(undelivered.indexOf(cause.message), 1);
     undelivered.push(...(reaction?.sent ?? []));
   }
   return { duplicates, undelivered: undelivered.filter(({ dest }) => !isClient(dest)) };
@@ -197,6 +201,8 @@ class Recorder {
     const { actor } = toStep(this.#model, happening);
     if (cause.type !== 'start' || choices.length > 0) this.nowMs += CHECK_STEP_MS;
     if (cause.type === 'message') this.#deliver(cause);
+    if (cause.type === 'loss')
+      this.#note(`The crash of ${cause.message.src} has lost a message to ${actor}.`);
     if (cause.type === 'crash') {
       this.#tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
       if (cause.restarts) this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });

@@ -11,7 +11,8 @@ import { fireTimer, includesZone, updateTimers, type Zone } from './zone.ts';
  *
  * A message that the network may duplicate stays available for ever. Any other message waits in its receiver's queue
  * until it is delivered. Loss needs no step: a lost message is one that is never delivered. On a network that duplicates
- * but does not lose, a message is in both places, and the queue says what still has to arrive.
+ * but does not lose, a message is in both places, and the queue says what still has to arrive. Where messages must
+ * arrive, a crash makes orphans of those that its node has sent, and each of them may be lost in a step of its own.
  */
 
 /** All that concerns only one process. */
@@ -28,6 +29,8 @@ type LocalFields = {
   readonly isDown: boolean;
   /** At the start, it has the requests that clients will send. */
   readonly queue: readonly Message[];
+  /** The part of the queue whose senders have crashed since. */
+  readonly orphans: readonly Message[];
 };
 
 export type Shared = Interned & {
@@ -36,7 +39,8 @@ export type Shared = Interned & {
   readonly next: Map<Effect, Shared>;
 };
 
-export type Crash = { readonly type: 'crash'; readonly restarts: boolean; readonly losesMessages: boolean };
+type Crash = { readonly type: 'crash'; readonly restarts: boolean };
+type Loss = { readonly type: 'loss'; readonly message: Message };
 
 /** What a transition does to the queues and to the shared state. */
 export type Effect = {
@@ -44,15 +48,15 @@ export type Effect = {
   /** The request that begins and the replies that leave, if the history of the clients is checked. */
   readonly calls: readonly Message[];
   readonly crashes: number;
-  /** The node whose messages in flight are lost. */
-  readonly silenced: string | null;
+  /** The node whose messages in flight become orphans. */
+  readonly crashed: string | null;
   readonly error: string | null;
 };
 
 export type Transition = {
   readonly from: Local;
-  readonly cause: Input | Crash;
-  /** Null for a crash without a restart. */
+  readonly cause: Input | Crash | Loss;
+  /** Null for a loss, and for a crash without a restart. */
   readonly reaction: Reaction | null;
   /** Those of the reaction, unless they make no difference. */
   choices: Reaction['choices'];
@@ -104,11 +108,7 @@ export class ProtocolModel {
     // Without an order, only a liveness property can tell a lost message from a late one.
     this.#isLossy = network.lossy || !(network.ordered || this.#hasLiveness);
     const recoveries = failures === 'crash-stop' ? [false] : [true, ...(limits.showsDowntime ? [false] : [])];
-    this.#crashes = (limits.crashes === 0 ? [] : recoveries).flatMap((restarts) =>
-      (this.#isLossy ? [false] : [false, true]).map(
-        (losesMessages): Crash => ({ type: 'crash', restarts, losesMessages }),
-      ),
-    );
+    this.#crashes = (limits.crashes === 0 ? [] : recoveries).map((restarts) => ({ type: 'crash', restarts }));
   }
 
   get #protocol() {
@@ -139,6 +139,7 @@ export class ProtocolModel {
         timeoutsLeft: this.#limits.timeouts,
         isDown: false,
         queue: requests.filter(({ dest }) => this.indexOf(dest) === process),
+        orphans: NONE,
       });
       options.push(this.#react(stopped, START, stopped));
     }
@@ -189,8 +190,12 @@ export class ProtocolModel {
   receive(local: Local, effect: Effect | null): Local | null {
     if (effect === null || local.isDown) return local;
     const arrived = effect.queued.filter(({ dest }) => this.indexOf(dest) === local.state.process);
-    const queue = local.queue.filter((one) => one.src !== effect.silenced || !this.#isBetweenNodes(one));
-    if (arrived.length === 0 && queue.length === local.queue.length) return local;
+    if (arrived.length === 0 && effect.crashed === null) return local;
+    const queue = [...local.queue];
+    const orphans = [
+      ...local.orphans.filter(({ src }) => src !== effect.crashed),
+      ...queue.filter((one) => one.src === effect.crashed && this.#isBetweenNodes(one)),
+    ];
     const excess = arrived.filter(
       (message) => queue.filter((one) => one === message).length >= this.maxCopies,
     );
@@ -199,7 +204,7 @@ export class ProtocolModel {
     queue.push(...arrived.filter((message) => !excess.includes(message)));
     // Only the order within an ordered link makes a difference.
     const rankOf = (one: Message) => (this.#isOrdered(one) ? -1 - this.indexOf(one.src) : one.id);
-    return this.#intern({ ...local, queue: queue.sort((a, b) => rankOf(a) - rankOf(b)) });
+    return this.#intern({ ...local, orphans, queue: queue.sort((a, b) => rankOf(a) - rankOf(b)) });
   }
 
   #listOwnTransitions(local: Local): Transition[] {
@@ -217,6 +222,7 @@ export class ProtocolModel {
       ...[...new Set(local.queue)].flatMap((message) => this.#deliver(local, message)),
       ...timeouts,
       ...crashes.flatMap((crash) => this.#crash(local, crash)),
+      ...local.orphans.flatMap((message, index) => this.#lose(local, message, index)),
     ];
   }
 
@@ -233,7 +239,26 @@ export class ProtocolModel {
       (isClient(message.src) && !this.#hasLiveness && !hasRegisters(this.#protocol));
     if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) return NONE;
     const queue = local.queue.filter((one, index) => index !== position && !isOvertaken(one, index));
-    return this.#react(local, message, { ...local, queue });
+    const orphan = local.orphans.indexOf(message);
+    const orphans = orphan < 0 ? local.orphans : local.orphans.toSpliced(orphan, 1);
+    return this.#react(local, message, { ...local, queue, orphans });
+  }
+
+  /** The orphans of an ordered link are its first messages, and only the last of them can be lost. */
+  #lose(local: Local, message: Message, index: number): Transition[] {
+    const { queue, orphans } = local;
+    let position = queue.indexOf(message);
+    if (this.#isOrdered(message)) {
+      const isOnLink = ({ src }: Message) => src === message.src;
+      if (index !== orphans.findLastIndex(isOnLink)) return [];
+      position = queue.findIndex(isOnLink) + index - orphans.findIndex(isOnLink);
+    }
+    const to = this.#intern({
+      ...local,
+      queue: queue.toSpliced(position, 1),
+      orphans: orphans.toSpliced(index, 1),
+    });
+    return [this.#createTransition(local, { type: 'loss', message }, null, to)];
   }
 
   #crash(local: Local, crash: Crash): Transition[] {
@@ -245,7 +270,7 @@ export class ProtocolModel {
         zone: NONE,
       });
     const queue = local.queue.filter(({ src }) => isClient(src));
-    const to = this.#intern({ state: local.state, zone: NONE, timeoutsLeft: 0, isDown: true, queue });
+    const to = this.#intern({ ...local, zone: NONE, timeoutsLeft: 0, isDown: true, queue, orphans: NONE });
     return [this.#createTransition(local, crash, null, to)];
   }
 
@@ -267,7 +292,12 @@ export class ProtocolModel {
     return transitions;
   }
 
-  #createTransition(from: Local, cause: Input | Crash, reaction: Reaction | null, to: Local): Transition {
+  #createTransition(
+    from: Local,
+    cause: Transition['cause'],
+    reaction: Reaction | null,
+    to: Local,
+  ): Transition {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter((one) => !isClient(one.dest) && !(this.#isLossy && duplicable.includes(one)));
@@ -278,10 +308,9 @@ export class ProtocolModel {
     const crashes = cause.type === 'crash' ? 1 : 0;
     if (queued.length + calls.length + crashes === 0 && error === null)
       return { from, cause, reaction, choices, to, duplicable, effect: null };
-    const silenced =
-      cause.type === 'crash' && cause.losesMessages ? (this.#nodes[from.state.process] as string) : null;
-    const key = `${idsOf(queued)} ${idsOf(calls)} ${crashes} ${silenced} ${error}`;
-    const effect = memoize(this.#effects, key, () => ({ queued, calls, crashes, silenced, error }));
+    const crashed = crashes > 0 && !this.#isLossy ? (this.#nodes[from.state.process] as string) : null;
+    const key = `${idsOf(queued)} ${idsOf(calls)} ${crashes} ${crashed} ${error}`;
+    const effect = memoize(this.#effects, key, () => ({ queued, calls, crashes, crashed, error }));
     return { from, cause, reaction, choices, to, duplicable, effect };
   }
 
@@ -297,15 +326,17 @@ export class ProtocolModel {
     return this.#protocol.network.ordered && this.#isBetweenNodes(message);
   }
 
-  #intern({ state, zone, timeoutsLeft, isDown, queue }: LocalFields): Local {
+  #intern({ state, zone, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {
     const timers = zone.map(({ name, remainingMs, lagsMs }) => `${name} ${remainingMs} ${lagsMs}`);
-    return memoize(this.#locals, [state.id, timeoutsLeft, isDown, idsOf(queue), ...timers].join(';'), () => ({
+    const key = [state.id, timeoutsLeft, isDown, idsOf(queue), idsOf(orphans), ...timers].join(';');
+    return memoize(this.#locals, key, () => ({
       id: this.#locals.size,
       state,
       zone,
       timeoutsLeft,
       isDown,
       queue,
+      orphans,
       transitions: new Map(),
     }));
   }

@@ -27,6 +27,7 @@ export type Observation = {
   readonly key: string;
   /** Empty for the services. */
   readonly snapshots: Capture['snapshots'];
+  readonly timerCount: number;
   /** What a crash leaves of a node. */
   readonly survivor: Survivor;
 };
@@ -113,7 +114,12 @@ export class NodeProcess implements Process {
     const { snapshots, pending } = capture(actor);
     const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];
     const actors = [...snapshots].map(([path, snapshot]) => [path, identify(snapshot)]);
-    return { key: fingerprint([counters, actors, pending]), snapshots, survivor };
+    return {
+      key: fingerprint([counters, actors, pending]),
+      snapshots,
+      timerCount: actor.timers.size,
+      survivor,
+    };
   }
 
   checkpoint(): Rewind | null {
@@ -185,6 +191,6 @@ export class ServicesProcess implements Process {
 
   observe(): Observation {
     const states = [...this.#services.values()].map((service) => service.readState());
-    return { key: fingerprint(states), snapshots: new Map(), survivor: NEW_NODE };
+    return { key: fingerprint(states), snapshots: new Map(), timerCount: 0, survivor: NEW_NODE };
   }
 }

@@ -1,6 +1,8 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
+import { findOversized } from '../../scenario/protocol.ts';
+import { nameMachines } from './capture.ts';
 import { checkReply } from './clients.ts';
 import {
   type Choose,
@@ -14,7 +16,7 @@ import {
   type Rewind,
   ServicesProcess,
 } from './processes.ts';
-import { type Interned, memoize } from './tables.ts';
+import { fingerprint, type Interned, memoize } from './tables.ts';
 
 /**
  * What each input does to each state of a process, computed once. A running actor cannot be copied, so a state is
@@ -53,12 +55,20 @@ type Decision = Reaction | (Omit<Choice, 'value'> & { readonly branches: Map<num
 /** The same inputs and choices gave two results. */
 export class Nondeterminism extends Error {}
 
+/** A limit ends the search. The message completes "because …". */
+export class CutOff extends Error {}
+
 export const START: Input = { type: 'start' };
 const NO_EFFECTS = { sent: [], timers: new Map<string, null>() } as const;
 /** So many processes that cannot be rewound stay alive in their latest states, where they save a replay. */
 const MAX_LIVE = 500;
 /** For each type of input, so many steps are repeated at the end. */
 const SAMPLES = 20;
+/** A value that doubles would fill the heap between two looks at it. */
+const MAX_VALUES = 100_000;
+
+/** The names of machines outlive a check. */
+let checkCount = 0;
 
 export class Reactions {
   readonly cluster: Cluster;
@@ -66,6 +76,7 @@ export class Reactions {
   readonly messages = new Map<string, Message>();
   /** The sources of all choices so far. */
   readonly sources = new Set<string>();
+  readonly #serial = ++checkCount;
   readonly #timers = new Map<string, Input>();
   readonly #live = new Map<ProcessState, Process>();
   readonly #samples = new Map<string, Reaction[]>();
@@ -91,6 +102,7 @@ export class Reactions {
     return this.#intern(process, {
       key: JSON.stringify([process, survivor]),
       snapshots: new Map(),
+      timerCount: 0,
       survivor,
     });
   }
@@ -157,6 +169,9 @@ export class Reactions {
         choices.push({ source, options, value });
         return value;
       });
+      const oversized = findOversized(step, MAX_VALUES);
+      if (oversized !== null) throw new CutOff(oversized);
+      nameMachines(step.transitions, () => this.#nameStep({ before, input, choices }));
       const after = step.isIdle ? before : this.#intern(before.process, process.observe());
       const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
@@ -167,6 +182,10 @@ export class Reactions {
       if (!(error instanceof ChartError)) throw error;
       return { before, input, choices, after: before, ...NO_EFFECTS, error: error.message };
     }
+  }
+
+  #nameStep({ before, input, choices }: Pick<Reaction, 'before' | 'input' | 'choices'>): string {
+    return fingerprint([this.#serial, before.id, input, choices]);
   }
 
   /** Keeps a process for further steps from the state that it is in. */
@@ -183,7 +202,10 @@ export class Reactions {
     const process = this.createProcess(history.at(-1)?.before ?? state);
     if (state.origin === null) return process;
     try {
-      for (const reaction of history.reverse()) process.step(reaction.input, repeatChoices(reaction));
+      for (const reaction of history.reverse()) {
+        const { transitions } = process.step(reaction.input, repeatChoices(reaction));
+        nameMachines(transitions, () => this.#nameStep(reaction));
+      }
       state.rewind = process.checkpoint?.() ?? null;
       if (process.observe().key === state.key) return process;
     } catch (error) {

@@ -40,6 +40,8 @@ export type ProtocolResult = {
   readonly bounds: string;
   /** If all properties hold: what no run has put to the test. */
   readonly unexercised?: readonly string[];
+  /** Why the search was cut off. */
+  readonly reason?: string;
   /** If the search was cut off: the field and the message with the most different values. */
   readonly growing?: readonly string[];
 };
@@ -58,7 +60,8 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
   } as const;
   if (conclusion.type === 'holds')
     return { ...result, verdict: 'holds', unexercised: [...findVacuous(check).keys(), ...listGaps(check)] };
-  if (conclusion.type === 'cut off') return { ...result, verdict: 'unknown', growing: findGrowth(reactions) };
+  if (conclusion.type === 'cut off')
+    return { ...result, verdict: 'unknown', reason: conclusion.reason, growing: findGrowth(reactions) };
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
   const { history, calm, loop } = listHappenings(conclusion.counterexample);
@@ -165,10 +168,11 @@ function findGrowth({ states, messages }: Reactions): string[] {
   const bodies = new Map<string, Set<string>>();
   const count = (table: typeof fields, name: string, value: unknown) =>
     memoize(table, name, () => new Set()).add(fingerprint(value));
-  for (const { snapshots, survivor } of [...states.values()].slice(-GROWTH_SAMPLE)) {
+  for (const { snapshots, survivor, timerCount } of [...states.values()].slice(-GROWTH_SAMPLE)) {
     count(fields, 'the number of rpc calls', survivor.calls);
     count(fields, 'the number of random ids', survivor.draws);
-    count(fields, 'the set of children', [...snapshots.keys()]);
+    count(fields, 'the set of children', [...snapshots.keys()].slice(1));
+    count(fields, 'the number of timers', timerCount);
     for (const [path, { context = {}, machine }] of snapshots) {
       const owner = path === ROOT ? '' : ` of the child ${machine?.id ?? path}`;
       for (const [name, value] of Object.entries(context))
@@ -250,8 +254,8 @@ function describeHappening(model: ProtocolModel, happening: Happening): [string,
 function describeCause({ cause, before }: Happening): string {
   if (cause.type === 'message') return describeMessage(cause);
   if (cause.type === 'start') return 'starts';
-  if (cause.type === 'crash')
-    return `crashes${cause.losesMessages ? ' with unsent messages' : ''}${cause.restarts ? ' and restarts' : ''}`;
+  if (cause.type === 'crash') return cause.restarts ? 'crashes and restarts' : 'crashes';
+  if (cause.type === 'loss') return `never gets ${describeMessage(cause.message)}`;
   for (const [path, { _nodes: states = [] }] of before.snapshots) {
     for (const state of states) {
       const after = state.after.find(({ eventType }) => cause.name === `${path} ${eventType}`);

@@ -98,8 +98,15 @@ export function listReachableViews(
   function crash(state: State, node: Node, index: number): State[] {
     if (state.crashesLeft === 0 || node.isDown) return [];
     const id = nodes[index] as string;
-    const survivors = state.packets.filter((one) => one.src !== id || !isPeer(one));
-    return (network.ordered ? [state.packets, survivors] : [state.packets]).flatMap((packets) => {
+    let survivors = [state.packets];
+    for (const dest of network.ordered ? nodes : []) {
+      const link = state.packets.filter((one) => one.src === id && one.dest === dest);
+      survivors = survivors.flatMap((packets) => [
+        packets,
+        ...link.map((_, kept) => packets.filter((one) => !link.includes(one, kept))),
+      ]);
+    }
+    return survivors.flatMap((packets) => {
       const crashed = { ...state, packets, crashesLeft: state.crashesLeft - 1 };
       const down = { ...crashed, nodes: state.nodes.with(index, { ...node, timers: [], isDown: true }) };
       const start: Cause = { type: 'start', input: { id, nodes, stored: node.chart.stored }, lastCallId: 10 };

@@ -1,5 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyMachineSnapshot, assign, createMachine, raise, sendTo, spawnChild } from 'xstate';
+import {
+  type AnyMachineSnapshot,
+  assign,
+  createMachine,
+  enqueueActions,
+  raise,
+  sendParent,
+  sendTo,
+  spawnChild,
+} from 'xstate';
 import {
   always,
   errorCode,
@@ -148,6 +157,23 @@ describe('a child', () => {
     expect(listValues(config, read)).toEqual(['idle,a,a', 'started,b,b', 'started,c,']);
   });
 
+  it('differs from one of the same chart with other implementations', () => {
+    const parrot = createMachine({ after: { 5: { actions: 'speak' } } });
+    const createParrot = (value: number) =>
+      parrot.provide({ actions: { speak: sendParent({ type: 'said', value }) } });
+    const hatch = enqueueActions(({ event, enqueue }) =>
+      enqueue.spawnChild(createParrot(Object(event).value), { id: 'parrot' }),
+    );
+    const config = {
+      initial: 'idle',
+      states: {
+        idle: { on: { go: { target: 'listening', actions: hatch } } },
+        listening: { on: { said: { actions: assign({ heard: ({ event }) => event.value }) } } },
+      },
+    };
+    expect(listValues(config, ({ context }) => context.heard, twoRequests)).toEqual(['1', '2']);
+  });
+
   it('leaves nothing behind, also without an id', () => {
     const config = {
       on: {
@@ -220,6 +246,30 @@ it('fires a short timer at most as often as fits into a long one', () => {
   ]);
 });
 
+it('lets a crash lose the end of a reliable link, while the rest is still in flight', () => {
+  const config = {
+    context: ({ input }: { input: { stored: object } }) => ({ log: '', hasSent: false, ...input.stored }),
+    // The letter "r" reports the restart by way of n3, and "c" follows on the link itself.
+    entry: enqueueActions(({ context, enqueue }) => {
+      if (!context.hasSent) return;
+      enqueue(send('n3', { type: 'relay' }));
+      enqueue(send('n1', { type: 'c' }));
+    }),
+    on: {
+      go: { actions: [assign({ hasSent: true }), send('n1', { type: 'a' }), send('n1', { type: 'b' })] },
+      relay: { actions: send('n1', { type: 'r' }) },
+      '*': { actions: assign({ log: ({ context, event }) => context.log + event.type }) },
+    },
+  };
+  const options: Options = {
+    requests: [['n2', { type: 'go' }]],
+    durable: ['hasSent'],
+    network: { lossy: false, ordered: true },
+  };
+  const logs = listValues(config, ({ context }) => context.log, options, { nodes: 3, crashes: 1 });
+  expect(logs.filter((log) => /^r.*c$/.test(log))).toEqual(['rabc', 'rac', 'rc']);
+});
+
 describe('liveness', () => {
   const luckily = [
     { guard: () => Math.random() < 0.1, target: 'on' },
@@ -278,6 +328,11 @@ it.each([
   let counter = 0;
   const config = { on: { go: { actions: createAction(() => ++counter) } } };
   expect(check(define(config, { workload: 'echo' })).property).toContain('the chart is not deterministic');
+});
+
+it('refuses an async property, whose promise would count as true', () => {
+  const properties: Options['properties'] = [always('never', (async () => false) as never)];
+  expect(() => check(define({}, { properties }))).toThrow('"never" returns a promise');
 });
 
 it('ends an endless search, and names the field that grows', () => {
