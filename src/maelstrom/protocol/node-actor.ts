@@ -68,6 +68,7 @@ export const ROOT = 'node';
 /** More transitions without an event than this count as an endless loop, and so do more events in one step. */
 const MAX_MICROSTEPS = 10_000;
 const MAX_EVENTS = 1_000_000;
+const CHILD_EVENT = /^xstate\.(done\.actor|error\.actor|snapshot)\./;
 const USE_RPC =
   'a node can wait only for messages, "after" timers and child machines, so use rpc for a request';
 
@@ -272,6 +273,7 @@ export class NodeActor {
     if ('root' in logic) {
       if (!Number.isFinite(logic.options?.maxIterations))
         logic.options = { ...logic.options, maxIterations: MAX_MICROSTEPS };
+      if (!Object.hasOwn(logic.root, 'next')) bypassCacheForChildren(logic.root);
     } else if (logic.start !== undefined && logic.id !== 'rpc') {
       this.#fail(`invokes a promise, a callback or an observable; ${USE_RPC}`);
     }
@@ -439,6 +441,18 @@ export class NodeActor {
     const place = `${this.#input.id}, in state "${stateText(state) || this.#protocol.node.id}" on event "${event}"`;
     return new ChartError(`${place}: the chart ${describeError(error)}`, { cause: error });
   }
+}
+
+/**
+ * Each state caches its transitions for every type of event for ever, and the types of a child's events contain its id.
+ * For those events, a temporary object stands in for the state as the key of that cache.
+ */
+function bypassCacheForChildren(state: AnyStateNode): void {
+  const next = Reflect.get(state, 'next');
+  Reflect.set(state, 'next', (snapshot: AnyMachineSnapshot, event: AnyEventObject) =>
+    next.call(CHILD_EVENT.test(event.type) ? Object.create(state) : state, snapshot, event),
+  );
+  for (const inner of Object.values(state.states)) bypassCacheForChildren(inner);
 }
 
 /** Appends a number if the name is taken. It bisects, because a busy node has thousands of equal timers. */
