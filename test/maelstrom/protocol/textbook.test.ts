@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import type { ProtocolDefinition } from '../../../../src/maelstrom/protocol/index.ts';
-import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
-import { check } from '../../../../src/testing/model-check/check.ts';
-import type { ProtocolBounds } from '../../../../src/testing/model-check/protocol/check.ts';
-import { drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
-import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
-import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
-import { MORE, SOAK } from '../../../support/more.ts';
+import type { ProtocolDefinition } from '../../../src/maelstrom/protocol/index.ts';
+import { readNemesis } from '../../../src/testing/faults/grammar.ts';
+import { check } from '../../../src/testing/model-check/check.ts';
+import type { ProtocolBounds } from '../../../src/testing/model-check/protocol/check.ts';
+import { drawProtocolOptions } from '../../../src/testing/simulator/options.ts';
+import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../../src/testing/simulator/read-options.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 /** The expected verdicts come from the sources that the protocols cite. If one differs, fix the tool or the chart. */
 
-const textbook = await import(new URL('index.mjs', import.meta.url).href);
+const textbook = await import(new URL('textbook/index.mjs', import.meta.url).href);
 
 type Row = {
   readonly bounds: ProtocolBounds;
