@@ -44,6 +44,11 @@ export class BackPressure {
     this.#add(`job ${job.id}`, { receiver, hasChanged, resume: () => this.#host.queue.schedule(actor) });
   }
 
+  /** Returns the receiver whose full mailbox blocks the job, if there is one. */
+  findBlocker(job: Job): string | undefined {
+    return this.#senders.get(`job ${job.id}`)?.receiver;
+  }
+
   stop(): void {
     this.#host.timers.clear(TIMER);
   }

@@ -1,7 +1,7 @@
 import { splitName } from '../model/record.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { OwnerHost } from './ports.ts';
-import type { Job, JobQueue } from './queue.ts';
+import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
 const TIMER = 'actor timers';
@@ -47,9 +47,9 @@ export class TimerPoller {
     this.#submit();
   }
 
-  finish({ actor: { name }, cause }: Job): void {
-    if (cause.type !== 'due') return;
-    this.#loaded.delete(name);
+  /** Stops counting an actor toward its type's quota, because its job has finished or is blocked. */
+  freeQuota(name: string): void {
+    if (!this.#loaded.delete(name)) return;
     this.#waiting.charge(flowOf(name), -1);
     if (this.#due.has(name)) this.#waiting.add(name, flowOf(name));
     this.#submit();
