@@ -112,8 +112,10 @@ export class CalmRun {
   }
 
   #isOverdue(): boolean {
-    if (this.holds || this.#steps.length < MIN_STEPS_PER_PROCESS * this.#states.length) return false;
-    return this.#nowMs >= Math.min(livenessHorizon(this.#longestDelayMs).deadlineMs, MAX_ELAPSED_MS);
+    // The goal may hold between all rounds, and be false within each.
+    const lastFalse = this.#holdsSince ?? { step: this.#steps.length, ms: this.#nowMs };
+    if (lastFalse.step < MIN_STEPS_PER_PROCESS * this.#states.length) return false;
+    return lastFalse.ms >= Math.min(livenessHorizon(this.#longestDelayMs).deadlineMs, MAX_ELAPSED_MS);
   }
 
   #miss(loopStart: number | null): Miss {

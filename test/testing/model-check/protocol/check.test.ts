@@ -285,6 +285,13 @@ describe('liveness', () => {
     ['stays', { on: {} }, {}, 'holds', 'holds'],
     ['is undone by a crash', { on: {} }, { crashes: 1 }, 'violated', 'violated'],
     ['blinks', { on: { after: { 9: 'off' } }, off: { after: { 9: 'on' } } }, {}, 'holds', 'violated'],
+    [
+      'flickers in a run that never repeats',
+      { on: { after: { 500: counting } }, off: { entry: send('n1', { type: 'back' }), on: { back: 'on' } } },
+      { timeouts: 0 },
+      'holds',
+      'violated',
+    ],
     ['is passed once', { on: { after: { 9: 'off' } }, off: {} }, {}, 'holds', 'violated'],
     [
       'is passed once unless a message is lost',

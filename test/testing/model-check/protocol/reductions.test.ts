@@ -18,6 +18,7 @@ import {
   type ProtocolCheckOptions,
 } from '../../../../src/testing/model-check/protocol/check.ts';
 import type { ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
+import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
 import { replay } from '../../../../src/testing/model-check/replay.ts';
 import type { ProtocolProperty } from '../../../../src/testing/scenario/protocol.ts';
 import { MORE } from '../../../support/more.ts';
@@ -66,6 +67,15 @@ function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | nul
   return false;
 }
 
+function unlessCutOff<T>(search: () => T): T | null {
+  try {
+    return search();
+  } catch (error) {
+    if (error instanceof CutOff) return null;
+    throw error;
+  }
+}
+
 describe.each(SEEDS)('the random protocol of seed %i', (seed) => {
   const generated = generateProtocol(seed);
   const { definition, bounds, prng } = generated;
@@ -101,8 +111,12 @@ describe.each(SEEDS)('the random protocol of seed %i', (seed) => {
       'the goal',
       (nodes) => Object.values(nodes).filter(({ context }) => context[field] === 1).length !== sum,
     );
+    // Some random protocols have endless states, or multiply their messages.
+    const { verdict } = check(having(goal), { ...options, maxStates: MAX_STATES });
+    if (verdict === 'unknown') skip('cut off');
     const misses =
-      missesGoal(new ProtocolCheck(having(goal), bounds).model, goal) ?? skip('too large for the reference');
-    expect(check(having(goal), options).verdict).toBe(misses ? 'violated' : 'holds');
+      unlessCutOff(() => missesGoal(new ProtocolCheck(having(goal), bounds).model, goal)) ??
+      skip('too large for the reference');
+    expect(verdict).toBe(misses ? 'violated' : 'holds');
   });
 });
