@@ -31,7 +31,10 @@ export async function buildPages(build) {
 
 /** Builds dist/play/index.html. It contains the source of Raft, so that it can show the code of a transition. */
 async function buildPlayPage(build) {
+  // Only the chart and the files that it imports have transitions or guards.
+  const actions = readFileSync(`${RAFT}/raft.actions.ts`, 'utf8').replace(/^import type [^;]*;/gm, '');
   const files = readdirSync(RAFT)
+    .filter((name) => name.startsWith('raft.') || actions.includes(`'./${name}'`))
     .sort()
     .map((name) => `${RAFT}/${name}`);
   const define = {
