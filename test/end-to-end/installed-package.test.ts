@@ -172,8 +172,13 @@ describe('the package, installed into an empty project,', () => {
     expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/actors.md']));
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(own, page), 'utf8').matchAll(/(?:\]\(|(?:src|srcset|href)=")([^)\s"#:]+)[)"#]/g)]
-        // The guarantees link to tests, which only the repository has.
-        .filter(([, link = '']) => !(page === 'docs/guarantees.md' && link.startsWith('../test/')))
+        // These pages lead to sources and tests, which only the repository has.
+        .filter(
+          ([, link = '']) =>
+            !(
+              /^(docs\/guarantees|(machines\/)?README)\.md$/.test(page) && /^(\.\.\/)?(src|test)\//.test(link)
+            ),
+        )
         .filter(([, link = '']) => !existsSync(join(own, dirname(page), link)))
         .map(([, link]) => `${page}: ${link}`),
     );
