@@ -456,34 +456,38 @@ export function isLongerThan(root: unknown, limit: number): boolean {
   if (!isObject(root)) return typeof root === 'string' && root.length > limit;
   const objects = new Set<object>([[root]]);
   let length = 0;
-  for (const object of objects) {
-    for (const [name, part] of listJsonParts(object)) {
-      if (part === undefined || typeof part === 'function') continue;
-      length += 1 + (typeof name === 'string' ? name.length + 3 : 0);
-      if (!isObject(part)) length += String(part).length;
-      else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) length += 2 * part.byteLength;
-      else objects.add(part);
-      if (length > limit) return true;
-    }
-  }
+  const exceedsLimit = (part: unknown, name?: unknown) => {
+    if (part === undefined || typeof part === 'function') return false;
+    length += 1 + (typeof name === 'string' ? name.length + 3 : 0);
+    if (!isObject(part)) length += String(part).length;
+    else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) length += 2 * part.byteLength;
+    else objects.add(part);
+    return length > limit;
+  };
+  for (const object of objects) if (someJsonPart(object, exceedsLimit)) return true;
   return false;
 }
 
-function* listJsonParts(object: object): Iterable<readonly [name: unknown, part: unknown]> {
-  if (isError(object) || isRejection(object) || isExchange(object)) return;
-  if (Array.isArray(object)) return yield* object.entries();
+function someJsonPart(object: object, test: (part: unknown, name?: unknown) => boolean): boolean {
+  if (isRejection(object)) return false;
+  if (Array.isArray(object)) return object.some(test);
+  // Every date has the same length, and formatting one is slow.
+  if (object instanceof Date) return test('1970-01-01T00:00:00.000Z');
+  if (isError(object) || isExchange(object)) return false;
   if (object instanceof Map || object instanceof Set) {
-    for (const key of object.keys()) yield [0, key];
-    if (object instanceof Map) for (const value of object.values()) yield [0, value];
-    return;
+    for (const key of object.keys())
+      if (test(key) || (object instanceof Map && test(object.get(key)))) return true;
+    return false;
   }
   try {
     const { toJSON } = object as Fields;
     const json: unknown = typeof toJSON === 'function' ? toJSON.call(object, '') : object;
-    if (json !== object) yield [0, json];
-    else for (const name of Object.keys(object)) yield [name, (object as Fields)[name]];
+    return json === object
+      ? Object.keys(object).some((name) => test((object as Fields)[name], name))
+      : test(json);
   } catch {
     // The caller meets the same error if it serializes this object.
+    return false;
   }
 }
 

@@ -414,7 +414,9 @@ export async function waitFor(
     routes.openResponses.takeStreamSlot(reply.raw);
     routes.onStreamExpiry(reply, () => end('yet, and the client must be authorized again'));
     timers.set('wait', waitMs, () => end(`within ${waitMs} ms`));
-    reply.raw.once('close', () => reject(unavailable('the connection is closed', 429)));
+    reply.raw.once('close', () => {
+      if (!reply.raw.writableEnded) reject(unavailable('the connection is closed', 429));
+    });
     const lost = () => reject(unavailable('this node cannot follow the actor at the moment'));
     const sink: ActorSink = {
       change(index, data) {
