@@ -10,7 +10,7 @@ import type { Task } from '../../../machines/durable/executor.machine.ts';
 import { builtModuleFile } from '../../host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';
-import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
+import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
 
 /** The directory that contains this package's code: `dist/` or `src/`. */
@@ -110,7 +110,7 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       board.stepTimeoutMs = timeoutMs;
       // This runs synchronously: `post` returns only after the function has finished or been interrupted.
       session.post('Runtime.evaluate', {
-        expression: `${ENTRY}.run()`,
+        expression: `${ENTRY}.run() //# sourceURL=${LIMITED_SCRIPT}`,
         silent: true,
         ...(watchdog === null && { timeout: timeoutMs }),
       });

@@ -11,6 +11,9 @@ const MAX_LABEL_BYTES = 4096;
 /** The least time that a step gets for the runtime's work. A limit is needed because getters and codecs run there. */
 export const RUNTIME_TIMEOUT_MS = 10_000;
 
+/** The name of the script that runs limited code. A termination unwinds the stack up to its frame. */
+export const LIMITED_SCRIPT = 'actorum:limited';
+
 /** Shared memory in which the main thread records its task. The watchdog can read it while that thread hangs. */
 export class TaskBoard {
   readonly memory: SharedArrayBuffer;

@@ -3,7 +3,7 @@ import { Session } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { type MessagePort, workerData } from 'node:worker_threads';
 import { monotonicMs, sleep, sleepActive } from '../../host/clock.ts';
-import { RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
+import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 
 /**
  * The start-up data of the watchdog thread. The watchdog interrupts steps that pass their deadline. In an executor
@@ -67,7 +67,7 @@ let isEnding = false;
  * measured run times are reset, so that debugging causes no timeout.
  * @param onStack if given, it is called while the thread is paused, and returns whether to terminate the running code
  */
-async function debug(onStack?: (stack: string) => boolean): Promise<void> {
+async function debug(onStack?: (stack: string, isLimited: boolean) => boolean): Promise<void> {
   if (isDebugging) return;
   isDebugging = true;
   const session = new Session();
@@ -95,7 +95,9 @@ async function debug(onStack?: (stack: string) => boolean): Promise<void> {
       held.clear();
     } else if (onStack !== undefined) {
       await session.post('Debugger.pause');
-      const terminateOnResume = onStack(formatStack(await paused, urls));
+      const frames = await paused;
+      const isLimited = frames.some(({ location }) => urls.get(location.scriptId) === LIMITED_SCRIPT);
+      const terminateOnResume = onStack(formatStack(frames, urls), isLimited);
       await session.post('Debugger.resume', { terminateOnResume });
     }
   } catch {
@@ -135,9 +137,10 @@ function watchStep(elapsedMs: number): void {
   }
   // Interrupting the step would fail it. Let it run again in a new process, which has free memory.
   if (board.isHeapFull) return end({ reason: 'a step is late', label: board.label, isHeapFull: true });
-  void debug((stack) => {
+  void debug((stack, isLimited) => {
     // The main thread is paused now, so the step cannot end between this check and the termination.
-    if (board.taskNumber !== number) return false;
+    // A step that was just terminated is still on the board, and a second termination would hit its caller.
+    if (board.taskNumber !== number || !isLimited) return false;
     stacks.postMessage(stack);
     return true;
   });
