@@ -41,7 +41,7 @@ const VERDICTS = {
   '--mode vv': 'NOTHING LOST',
   'lab skew-loss': "Bob's later write is lost",
   'vitest run': '0 failed',
-  'check raft': 'all properties hold',
+  'check raft': SOAK ? 'all properties hold' : 'no violation',
   'etcdctl lock': 'one at a time',
   '/kv/greeting': '"index"',
   '/actors/order': 'charging',
@@ -75,7 +75,7 @@ describe('the commands of the README', () => {
 
   /**
    * The command on a free port, and without the installation that has already happened. The gate also saves the start of
-   * npx, most seeds, and two or three of five nodes.
+   * npx, most seeds and searches, and two or three of five nodes.
    * No run gets shorter than 5 s: it may have too few operations for a verdict.
    */
   function adapt(line: string): string {
@@ -88,6 +88,7 @@ describe('the commands of the README', () => {
       .replace('actorum serve', `actorum serve --http ${address}`);
     if (SOAK) return command;
     return command
+      .replace('check raft', 'check raft --timeouts 2 --writes 0')
       .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
       .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|echo)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
