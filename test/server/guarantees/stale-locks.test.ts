@@ -31,7 +31,7 @@ async function startElection() {
   return { name, etcd, n3, grant, win, readValue, first };
 }
 
-/** Gives a lagging node time for a wrong response, and then lets it catch up. */
+/** Gives a lagging node time for a wrong response, and then lets it catch up. Otherwise it would lose its leader. */
 async function healAfter<T>(call: Promise<T>): Promise<T> {
   await Promise.race([call, sleepActive(WINDOW_MS)]);
   cluster.nodes.heal();
@@ -47,10 +47,13 @@ describe.each(['the same', 'another'])('after a second campaign with %s lease', 
       await etcd.call('election/resign', { leader: first });
       await win(which === 'another' ? await grant() : first.lease, 'second');
       const client = id === 'n3' ? n3 : etcd;
-      expect(await client.call('election/proclaim', { leader: first, value: btoa('stale') })).toEqual(
-        NOT_LEADER,
-      );
-      expect(await client.call('election/resign', { leader: first })).toHaveProperty('header');
+      const calls = [
+        client.call('election/proclaim', { leader: first, value: btoa('stale') }),
+        client.call('election/resign', { leader: first }),
+      ];
+      const [proclaimed, resigned] = await healAfter(Promise.all(calls));
+      expect(proclaimed).toEqual(NOT_LEADER);
+      expect(resigned).toHaveProperty('header');
       expect(await readValue()).toBe('second');
     },
   );
@@ -61,10 +64,16 @@ it('a client whose lease has ended can neither displace its successor nor join t
   cluster.nodes.withholdLog('n3');
   await etcd.call('lease/revoke', { ID: first.lease });
   await win(await grant(), 'second');
-  for (const client of [etcd, n3]) {
-    expect(await client.call('lock/unlock', { key: first.key })).toHaveProperty('header');
-    for (const path of ['lock/lock', 'election/campaign'])
-      expect(await client.call(path, { name, lease: first.lease })).toEqual({
+  for (const client of [n3, etcd]) {
+    const joins = ['lock/lock', 'election/campaign'].map((path) =>
+      client.call(path, { name, lease: first.lease }),
+    );
+    const [unlocked, ...joined] = await healAfter(
+      Promise.all([client.call('lock/unlock', { key: first.key }), ...joins]),
+    );
+    expect(unlocked).toHaveProperty('header');
+    for (const response of joined)
+      expect(response).toEqual({
         code: status.UNKNOWN,
         message: expect.stringContaining('lease not found'),
       });
@@ -124,6 +133,9 @@ describe.each(['lock/lock', 'election/campaign'])('%s at a lagging node', (path)
     });
     onTestFinished(() => spy.mockRestore());
     const call = n3.call(path, { name, lease });
+    await expect
+      .poll(async () => (await etcd.call('kv/range', { key: name, range_end: btoa(`${atob(name)}0`) })).kvs)
+      .toHaveLength(2);
     await etcd.call('election/resign', { leader: first });
     expect(await call).toEqual({ code: status.UNKNOWN, message: 'mutex: session is expired' });
   });
