@@ -1,4 +1,4 @@
-// The least that a node can do: it answers `echo`, all requests of a turn in one write. What it reaches is what
+// The least that a node can do: it replies to `echo`, to all requests of a turn in one write. What it reaches is what
 // pipes, processes and the router allow on this machine.
 let rest = '';
 let id = '';
@@ -9,11 +9,11 @@ process.stdin.setEncoding('utf8').on('data', (chunk) => {
   for (const line of lines) {
     const { src, body } = JSON.parse(line);
     if (body.type === 'init') id = body.node_id;
-    const answer =
+    const reply =
       body.type === 'init'
         ? { type: 'init_ok', in_reply_to: body.msg_id }
         : { type: 'echo_ok', echo: body.echo, in_reply_to: body.msg_id };
-    out += `${JSON.stringify({ src: id, dest: src, body: answer })}\n`;
+    out += `${JSON.stringify({ src: id, dest: src, body: reply })}\n`;
   }
   process.stdout.write(out);
 });

@@ -11,7 +11,7 @@ import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench:large -- [options]
 
-Three real nodes serve clients that write or read large values, each again as soon as it has its answer, beside eight
+Three real nodes serve clients that write or read large values, each again as soon as it has its response, beside eight
 clients with small writes. Afterwards, eight clients with small writes and three with large values go on: "recovered"
 is when the last of their requests failed. Messages are passed on as bytes, with no added latency.
 
@@ -36,7 +36,7 @@ const SMALL_CLIENTS = 8;
 const LATER_CLIENTS = 3;
 /** Keys that have large values before the measurement. */
 const WRITTEN_KEYS = 6;
-/** After so long without an answer, a client gives up. */
+/** After so long without a response, a client gives up. */
 const PATIENCE_MS = 5000;
 const WARM_UP_MS = 3000;
 const LATER_MS = 5000;
@@ -113,7 +113,7 @@ async function measure(options: Options, tested: Case, dir: string): Promise<Row
   const read: Request = (client) => [`"type":"read","key":${client % WRITTEN_KEYS}`];
   const large = f === 'write' ? write : read;
 
-  /** Runs clients side by side, and waits until the last has its answer. */
+  /** Runs clients side by side, and waits until the last has its response. */
   async function run(count: number, request: Request, untilMs: number): Promise<Meter> {
     const meter = new Meter();
     const repeat = async (client: number): Promise<void> => {

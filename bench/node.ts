@@ -32,8 +32,8 @@ operation alone, at several concurrencies, the median of several repetitions, ea
   --json                JSON instead of the table
   -h, --help            this text
 
-"bare echo" is a node of a few lines that does nothing but answer: the ceiling of pipes, processes and router. "echo"
-is the program under test answering Maelstrom's echo: the ceiling of its own way in and out.
+"bare echo" is a node of a few lines that does nothing but reply: the ceiling of pipes, processes and router. "echo"
+is the program under test replying to Maelstrom's echo: the ceiling of its own way in and out.
 
 "start" is a short run as Maelstrom does it: ten clients read, write and compare-and-set on clusters of three and of five
 nodes. It has a row for each second since the nodes were started.

@@ -236,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   // The conflict store acknowledges only durable writes.
   {
-    name: 'conflict store: answered before the write is durable',
+    name: 'conflict store: acknowledged before the write is durable',
     file: 'src/replica/gossip/conflict-store-replica.ts',
     search: 'this.#send({ responses });',
     replace: 'emit(this.responses, responses);',
@@ -282,7 +282,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   // Nothing uncommitted is visible.
   {
-    name: 'an event for an actor is answered before its commit',
+    name: 'an event for an actor is acknowledged before its commit',
     file: 'src/actors/owner/owner.ts',
     search: 'this.#unsent = [];',
     replace:

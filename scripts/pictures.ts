@@ -21,7 +21,7 @@ import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.t
 
 const RUN =
   '--nodes n1,n2,n3,n4,n5 --concurrency 20 --rate 200 --time-limit 15 --nemesis kill:leader,partition:leader --nemesis-interval 2 --latency 5 --seed 5';
-/** Each node answers reads from a cache, which writes through other nodes do not update. */
+/** Each node serves reads from a cache, which writes through other nodes do not update. */
 const VIOLATION =
   '--bin test/testing/processes/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
 const OVERTAKEN =
@@ -166,7 +166,9 @@ async function shootConsole(): Promise<void> {
     for (const state of ['charging', 'refunding'])
       while (
         (
-          await fetch(`${node.url}/actors/order?status=active&state=${state}`).then((answer) => answer.text())
+          await fetch(`${node.url}/actors/order?status=active&state=${state}`).then((response) =>
+            response.text(),
+          )
         ).includes('"id"')
       )
         await sleep(100);

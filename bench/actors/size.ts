@@ -19,7 +19,7 @@ export type Size = {
   readonly what: string;
   readonly filledMb: number;
   readonly startedMb: number;
-  /** From the start of the process until `/ready` answers 200, after a `kill -9`; the median of three. */
+  /** From the start of the process until `/ready` returns 200, after a `kill -9`; the median of three. */
   readonly startMs: number;
   readonly diskMb: number;
 };

@@ -5,7 +5,7 @@ import { percentilesOf } from '../../src/util/percentiles.ts';
 export type Call = () => Promise<boolean>;
 
 export type Load = {
-  readonly answered: number;
+  readonly completed: number;
   readonly failed: number;
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -13,7 +13,7 @@ export type Load = {
 };
 
 /**
- * A closed loop: each client begins its next operation when the last one is answered.
+ * A closed loop: each client begins its next operation when the last one has completed.
  * @param least it goes on after `forMs` until so many operations have begun
  */
 export function closedLoop(clients: readonly Call[], forMs: number, least = 0): Promise<Load> {
@@ -67,5 +67,5 @@ async function measure(clients: readonly Call[], next: () => number | Promise<nu
   const perSecond = (latencies.length * 1000) / (monotonicMs() - fromMs);
   const percentiles = percentilesOf(latencies);
   if (percentiles === null) throw new Error(`all ${failed} operations have failed`);
-  return { answered: latencies.length, failed, perSecond, p50Ms: percentiles.p50, p99Ms: percentiles.p99 };
+  return { completed: latencies.length, failed, perSecond, p50Ms: percentiles.p50, p99Ms: percentiles.p99 };
 }

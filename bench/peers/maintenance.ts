@@ -24,12 +24,12 @@ export function listMaintenance(
     (task: () => Promise<void>): Workload =>
     async (session) => {
       const writers = clientsOf(CLIENTS, (client) => pods.swap(session, client));
-      const tally = { answered: 0, failed: 0 };
+      const tally = { completed: 0, failed: 0 };
       let isOver = false;
       async function write(): Promise<void> {
         while (!isOver) {
-          const { answered, failed } = await openLoop(writers, 250, rate);
-          tally.answered += answered;
+          const { completed, failed } = await openLoop(writers, 250, rate);
+          tally.completed += completed;
           tally.failed += failed;
         }
       }

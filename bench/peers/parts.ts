@@ -75,12 +75,12 @@ export class Bench {
       const early = await run(this.settings.forMs * WARM_UP[warmUp], creates?.names.length);
       progress(`${name}, ${what}`);
       const [before, ownBefore] = [this.system.cpuMs(), cpuUs()];
-      const { answered: answers, failed, ...speed } = await run(this.settings.forMs);
-      const answered = answers * weight;
+      const { completed: operations, failed, ...speed } = await run(this.settings.forMs);
+      const completed = operations * weight;
       const [after, ownAfter] = [this.system.cpuMs(), cpuUs()];
-      const nodesUs = ((after.nodes - before.nodes) * 1000) / answered;
+      const nodesUs = ((after.nodes - before.nodes) * 1000) / completed;
       const databaseUs =
-        after.database === null ? null : ((after.database - (before.database ?? 0)) * 1000) / answered;
+        after.database === null ? null : ((after.database - (before.database ?? 0)) * 1000) / completed;
       const row: LoadRow = {
         kind: 'load',
         system: name,
@@ -89,7 +89,7 @@ export class Bench {
         perSecond: speed.perSecond * weight,
         serversUs: nodesUs + (databaseUs ?? 0),
         databaseUs,
-        loadUs: (ownAfter - ownBefore) / answered,
+        loadUs: (ownAfter - ownBefore) / completed,
         ...this.system.memory(),
         failed: early.failed + failed,
         check: 'not checked',
@@ -353,7 +353,7 @@ async function steady(bench: Bench): Promise<void> {
     for (let minute = 1; minute < settings.steadyMinutes + 1; minute += 1) {
       progress(`steady load: minute ${minute}`);
       const forMs = Math.min(1, settings.steadyMinutes + 1 - minute) * 60_000;
-      const { answered: _, ...load } = await closedLoop(calls, forMs, minute === 1 ? settings.count : 0);
+      const { completed: _, ...load } = await closedLoop(calls, forMs, minute === 1 ? settings.count : 0);
       bench.add({ kind: 'minute', minute, ...load, ...system.memory(), diskMb: system.diskMb() });
     }
   } finally {

@@ -26,7 +26,7 @@ const prepared =
     pool.query({ name, text, values });
 const create = prepared('create', 'insert into actors values ($1, 0, $2) on conflict do nothing');
 const read = prepared('read', 'select version, snapshot from actors where id = $1');
-const readAnswer = prepared('answer', 'select snapshot from answers where key = $1');
+const readResponse = prepared('answer', 'select snapshot from answers where key = $1');
 const commit = prepared(
   'commit',
   `with step as (update actors set version = version + 1, snapshot = $3 where id = $1 and version = $2 returning snapshot)
@@ -50,7 +50,7 @@ async function send({ type, id }: Actor, event: AnyEventObject, key: unknown): P
       if ((await commit(name, row.version, next, key)).rowCount === 1) return next;
     } catch (error) {
       if ((error as pg.DatabaseError).code !== UNIQUE_VIOLATION) throw error;
-      return (await readAnswer(key)).rows[0].snapshot;
+      return (await readResponse(key)).rows[0].snapshot;
     }
   }
 }

@@ -48,12 +48,12 @@ export class Connection {
     return connection;
   }
 
-  /** The body of the last answer. */
+  /** The body of the last response. */
   get body(): string {
     return this.#text.slice(this.#text.indexOf('\r\n\r\n') + 4);
   }
 
-  /** @returns the status of the answer @throws Error if the connection is closed */
+  /** @returns the status of the response @throws Error if the connection is closed */
   ask({ method, path, headers = '', body }: HttpRequest): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) throw closed();
@@ -153,7 +153,7 @@ const INDEXED_FIELDS = char(
 
 /**
  * A gRPC connection for one method of etcd. The calls of one tick share a write. It ignores the server's window, so
- * all unanswered requests together must stay below 32 kB.
+ * all requests in flight together must stay below 32 kB.
  */
 export class EtcdConnection {
   readonly #socket: Socket;
@@ -183,7 +183,7 @@ export class EtcdConnection {
 
   /** @returns whether the call has succeeded @throws Error if the connection is closed */
   call(message: string): Promise<boolean> {
-    return this.fetch(message).then(isAnswer);
+    return this.fetch(message).then(isResponse);
   }
 
   /** Like `call`, but returns the response, or null. */
@@ -196,8 +196,8 @@ export class EtcdConnection {
     const stream = this.#begin();
     if (onMessage !== undefined) this.#listeners.set(stream, onMessage);
     return {
-      ask: (message: string) => this.#ask(stream, 0, message).then(isAnswer),
-      next: () => this.#next(stream).then(isAnswer),
+      ask: (message: string) => this.#ask(stream, 0, message).then(isResponse),
+      next: () => this.#next(stream).then(isResponse),
     };
   }
 
@@ -253,7 +253,7 @@ export class EtcdConnection {
         if ((flags & FLAG.ack) === 0) this.#send(type, FLAG.ack, 0, echo);
       } else if (type === TYPE.data) this.#takeData(stream, text.slice(at + FRAME_HEAD, end));
       // The stream of a failed call ends without a message.
-      else if (type === TYPE.reset || flags & FLAG.endStream) this.#answer(stream, null);
+      else if (type === TYPE.reset || flags & FLAG.endStream) this.#deliver(stream, null);
       at = end;
     }
     this.#received = text.slice(at);
@@ -270,7 +270,7 @@ export class EtcdConnection {
     while (text.length >= needed) {
       needed = MESSAGE_HEAD + ((text.charCodeAt(1) << 24) | uint24At(text, 2));
       if (text.length < needed) break;
-      this.#answer(stream, text.slice(MESSAGE_HEAD, needed));
+      this.#deliver(stream, text.slice(MESSAGE_HEAD, needed));
       text = text.slice(needed);
       needed = MESSAGE_HEAD;
     }
@@ -278,11 +278,11 @@ export class EtcdConnection {
     else this.#partial.set(stream, { text, needed });
   }
 
-  #answer(stream: number, message: string | null): void {
+  #deliver(stream: number, message: string | null): void {
     if (message !== null) this.#listeners.get(stream)?.(message);
     this.#calls.get(stream)?.resolve(message);
     this.#calls.delete(stream);
   }
 }
 
-const isAnswer = (response: string | null) => response !== null;
+const isResponse = (response: string | null) => response !== null;

@@ -57,7 +57,7 @@ export class Session {
   }
 }
 
-/** The keys, and what each must contain. Each method returns whether the answer was right. */
+/** The keys, and what each must contain. Each method returns whether the response was right. */
 export class Pods {
   readonly count: number;
   readonly #noise = randomBytes(2 ** 24).toString('latin1');
@@ -146,7 +146,7 @@ export function clientsOf(count: number, call: (client: number) => Promise<boole
   return Array.from({ length: count }, (_, client) => () => call(client));
 }
 
-type Tally = Pick<Load, 'answered' | 'failed'>;
+type Tally = Pick<Load, 'completed' | 'failed'>;
 export type Workload = (session: Session) => Promise<Tally>;
 
 /** The workloads run in this order, on the same data. Each runs at least once, however long that takes. */
@@ -175,7 +175,7 @@ export function listWorkloads(pods: Pods, forMs: number): Record<keyof typeof ST
     },
     async 'delete all'(session) {
       const isRight = (await session.call('KV/DeleteRange', ALL))?.numbers[2] === pods.count;
-      return { answered: Number(isRight), failed: Number(!isRight) };
+      return { completed: Number(isRight), failed: Number(!isRight) };
     },
   };
 }
@@ -195,7 +195,7 @@ async function watch(session: Session, pods: Pods): Promise<Tally> {
     WATCH.writes,
   );
   await pollUntil(() => missing <= 0, 60_000);
-  return missing === 0 ? load : { answered: 0, failed: WATCH.writes };
+  return missing === 0 ? load : { completed: 0, failed: WATCH.writes };
 }
 
 /** Runs a workload at the leader, while another client writes a small key every 20 ms. */
@@ -225,11 +225,11 @@ export async function measureWorkload(
   }
   async function run() {
     const beganMs = monotonicMs();
-    const { answered, failed } = await workload(session).finally(() => {
+    const { completed, failed } = await workload(session).finally(() => {
       isOver = true;
     });
     const seconds = (monotonicMs() - beganMs) / 1000;
-    return { seconds, perSecond: answered / seconds, failed };
+    return { seconds, perSecond: completed / seconds, failed };
   }
   try {
     const [figures] = await Promise.all([run(), standBy()]);

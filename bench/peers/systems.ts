@@ -32,10 +32,10 @@ const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts', 'workflows.ts'].flat
 const DBOS = '@dbos-inc/dbos-sdk@5.3.0';
 const PATIENCE_MS = 60_000;
 
-/** GET, unless there is a body. @throws Error unless the answer is 2xx */
+/** GET, unless there is a body. @throws Error unless the status is 2xx */
 export async function fetchJson<T>(url: string, body?: object, method = 'POST'): Promise<T> {
   const response = await fetch(url, body && { method, body: JSON.stringify(body) });
-  if (!response.ok) throw new Error(`${url} has answered ${response.status}: ${await response.text()}`);
+  if (!response.ok) throw new Error(`${url} has responded with ${response.status}: ${await response.text()}`);
   return (await response.json()) as T;
 }
 

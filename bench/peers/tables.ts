@@ -62,7 +62,7 @@ type Figures = {
   readonly failed: number;
 };
 
-/** CPU times are per answered operation. That of the servers includes that of the database. */
+/** CPU times are per completed operation. That of the servers includes that of the database. */
 export type LoadRow = Figures & {
   readonly kind: 'load';
   readonly system: string;

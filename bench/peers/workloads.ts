@@ -19,7 +19,7 @@ export class Counters {
   readonly #isBusy: Uint8Array;
   #place = 0;
   #sent = 0;
-  #answered = 0;
+  #completed = 0;
 
   /** @param count more than `CLIENTS` */
   constructor(count: number) {
@@ -39,15 +39,15 @@ export class Counters {
     this.#sent += 1;
     const isDone = await change(this.names[index] as string, value);
     this.#isBusy[index] = 0;
-    if (isDone) this.#answered += 1;
+    if (isDone) this.#completed += 1;
     return isDone;
   }
 
   /** @returns what is wrong with the values that a system holds, or null */
   problemWith(values: readonly number[]): string | null {
     const sum = values.reduce((all, value) => all + value, 0);
-    if (sum >= this.#answered && sum <= this.#sent) return null;
-    return `the sum is ${sum}, after ${this.#answered} answers to ${this.#sent} requests`;
+    if (sum >= this.#completed && sum <= this.#sent) return null;
+    return `the sum is ${sum}, after ${this.#completed} responses to ${this.#sent} requests`;
   }
 }
 
@@ -76,7 +76,7 @@ export async function valuesOfKeys(url: string, after = ''): Promise<number[]> {
   return [...items.map(({ value }) => value), ...(next === null ? [] : await valuesOfKeys(url, next))];
 }
 
-/** Posts an event with an idempotency key. @returns the status of the answer */
+/** Posts an event with an idempotency key. @returns the status of the response */
 type Post = (connection: Connection, path: string, body: string) => Promise<number>;
 
 /** As `actorum/client` sends them: a number, and the lowest number that has no response yet. */
@@ -193,6 +193,6 @@ export class Orders {
       (await fetchJson<{ count: number }>(`${url}/actors/order?count=true${filter}`)).count;
     const [all, shipped] = [await count(''), await count('&state=shipped')];
     if (all === this.#paid && shipped === this.#shipped) return null;
-    return `${shipped} of ${all} orders are shipped, and the answers say ${this.#shipped} of ${this.#paid}`;
+    return `${shipped} of ${all} orders are shipped, and the responses say ${this.#shipped} of ${this.#paid}`;
   }
 }

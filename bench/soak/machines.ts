@@ -28,10 +28,10 @@ process.once('SIGTERM', () => {
 
 const charge = fromPromise<string, { id: string; amount: unknown }>(async ({ input, self, signal }) => {
   const body = JSON.stringify({ ...input, key: self.id });
-  const answer = await fetch(process.env.SOAK_PAYMENTS as string, { method: 'POST', body, signal });
-  const text = await answer.text();
+  const response = await fetch(process.env.SOAK_PAYMENTS as string, { method: 'POST', body, signal });
+  const text = await response.text();
   if (isPoolClosed) throw new PoolClosed('the pool is closed');
-  if (!answer.ok) throw new Error(text);
+  if (!response.ok) throw new Error(text);
   return text;
 });
 

@@ -108,7 +108,7 @@ export class Shop {
       for (const [number, type] of EVENTS.entries()) {
         const { context, status } = await this.#ask((client) => actor(client).send({ type, number }));
         this.counts.acknowledged += 1;
-        // An outage can outlast the retention, which erases the answer. The ledger still checks that order.
+        // An outage can outlast the retention, which erases the response. The ledger still checks that order.
         if (type === 'SHIP' && status === 'stopped') break;
         if (context.seen.join() !== [...EVENTS.keys()].slice(0, number + 1).join())
           throw new Error(`it has the events ${context.seen} after the event ${number}`);

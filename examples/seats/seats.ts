@@ -9,7 +9,7 @@ export const seat = setup({
     events: {} as { type: 'TAKE' | 'RELEASE'; booking: string; attempt: number },
   },
   actions: {
-    answer: sendTo(
+    respond: sendTo(
       ({ system, event }) => system.get(`booking/${event.booking}`),
       ({ context, event }) => ({
         type: context.booking === event.booking ? 'GRANTED' : 'DENIED',
@@ -25,12 +25,12 @@ export const seat = setup({
   states: {
     free: {
       on: {
-        TAKE: { target: 'taken', actions: [assign({ booking: ({ event }) => event.booking }), 'answer'] },
+        TAKE: { target: 'taken', actions: [assign({ booking: ({ event }) => event.booking }), 'respond'] },
       },
     },
     taken: {
       on: {
-        TAKE: { actions: 'answer' },
+        TAKE: { actions: 'respond' },
         RELEASE: { guard: 'isOwner', target: 'free', actions: assign({ booking: null }) },
       },
     },
@@ -54,7 +54,7 @@ export const booking = setup({
   },
   guards: {
     hasAllSeats: ({ context }) => context.granted === context.seats.length,
-    // The answers to an earlier attempt may still be in flight.
+    // The responses to an earlier attempt may still be in flight.
     isCurrent: ({ context, event }) => 'attempt' in event && event.attempt === context.attempt,
   },
   delays: { timeToConfirm: 10 * 60 * 1000 },

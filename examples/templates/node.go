@@ -54,7 +54,7 @@ func send(dest string, body Body) {
 	}
 }
 
-// reply answers a request, if it has a msg_id.
+// reply sends the reply to a request, if it has a msg_id.
 func reply(request Message, body Body) {
 	if msgID, ok := request.Body["msg_id"]; ok {
 		body["in_reply_to"] = msgID
@@ -70,8 +70,8 @@ func rpc(dest string, body Body) Body {
 	body["msg_id"] = msgID
 	send(dest, body)
 	select {
-	case answer := <-replies:
-		return answer
+	case received := <-replies:
+		return received
 	case <-time.After(time.Second):
 		return Body{"type": "error", "code": 0.0, "text": "timeout"}
 	}

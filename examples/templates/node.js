@@ -24,7 +24,7 @@ function send(dest, body) {
   process.stdout.write(`${JSON.stringify({ src: node.id, dest, body })}\n`);
 }
 
-/** Answers a request, if it has a `msg_id`. */
+/** Replies to a request, if it has a `msg_id`. */
 function reply({ src, body: { msg_id } }, body) {
   if (msg_id !== undefined) send(src, { ...body, in_reply_to: msg_id });
 }

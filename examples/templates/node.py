@@ -37,7 +37,7 @@ def send(dest, body):
 
 
 def reply(request, body):
-    """Answers a request, if it has a `msg_id`."""
+    """Replies to a request, if it has a `msg_id`."""
     if "msg_id" in request["body"]:
         send(request["src"], {**body, "in_reply_to": request["body"]["msg_id"]})
 

@@ -129,7 +129,7 @@ export type Content = GossipMessage extends infer M
     : never
   : never;
 
-/** The id of an item: `l"a"` for the key `"a"` in mode lww, `v"a"` in mode vv, and `c"a"` in a CRDT. */
+/** The id of an item: `l"a"` for the key `"a"` in mode lww, and `v"a"` in mode vv. */
 export function itemId(kind: Item['kind'], name: string): string {
   return kind.charAt(0) + name;
 }

@@ -40,7 +40,7 @@ export async function startNode(workspace: Workspace, line: string, env: NodeJS.
   return { url, program };
 }
 
-/** Waits for a server's first answer other than 503. @throws Error if that is a failure, or the program exits */
+/** Waits for a server's first response other than 503. @throws Error if that is a failure, or the program exits */
 export async function waitUntilReady(program: Program, url: string): Promise<void> {
   const status = await eventually(async () => {
     if (program.exitCode !== null) return 'exited';
@@ -53,9 +53,9 @@ export async function waitUntilReady(program: Program, url: string): Promise<voi
 
 /** Sends a vote through the HTTP API at `url`, and returns the number of votes. */
 export async function vote(url: string, id = 'lunch'): Promise<number> {
-  const answer = await fetch(`${url}/actors/poll/${id}`, { method: 'POST', body: '{"type": "VOTE"}' });
-  const text = await answer.text();
-  assert.equal(answer.status, 200, text.slice(0, 1000));
+  const response = await fetch(`${url}/actors/poll/${id}`, { method: 'POST', body: '{"type": "VOTE"}' });
+  const text = await response.text();
+  assert.equal(response.status, 200, text.slice(0, 1000));
   return JSON.parse(text).context.votes;
 }
 

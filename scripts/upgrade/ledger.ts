@@ -82,7 +82,7 @@ export class Ledger {
     return eventually(async () => assert.deepEqual((await this.#read(url)).context, { total }));
   }
 
-  /** With an index, a Raft node answers from its own state instead of the leader's. */
+  /** With an index, a Raft node responds from its own state instead of the leader's. */
   async #read(url: string) {
     return (await askPlainly(url, 'GET', '', this.#store === 'raft' ? { 'actorum-index': '1' } : {})).body;
   }
@@ -107,12 +107,12 @@ export class Ledger {
     const startMs = monotonicMs();
     for (let attempt = number; ; attempt += 1) {
       const url = this.#urls[attempt % this.#urls.length] + path;
-      const answer = await askPlainly(url, method, JSON.stringify(body), headers).catch(() => null);
-      if (answer?.status === 200) break;
-      const mayRetry = answer === null || answer.status === 503 || answer.status === 504;
+      const response = await askPlainly(url, method, JSON.stringify(body), headers).catch(() => null);
+      if (response?.status === 200) break;
+      const mayRetry = response === null || response.status === 503 || response.status === 504;
       assert.ok(
         mayRetry && monotonicMs() < startMs + DEADLINE_MS,
-        `${method} ${url}: ${JSON.stringify(answer)}`,
+        `${method} ${url}: ${JSON.stringify(response)}`,
       );
       await sleep(PAUSE_MS);
     }

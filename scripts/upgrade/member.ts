@@ -49,9 +49,9 @@ export class Member {
   }
 
   async #get(path: string): Promise<string> {
-    const answer = await sendPlainly(this.url + path, { headers: { connection: 'close' } });
-    const text = await readText(answer);
-    assert.equal(answer.statusCode, 200, text);
+    const response = await sendPlainly(this.url + path, { headers: { connection: 'close' } });
+    const text = await readText(response);
+    assert.equal(response.statusCode, 200, text);
     return text;
   }
 }

@@ -26,9 +26,9 @@ export type ActorService = {
   /** Reports whether another process runs a different machine for this actor type, as in a rolling deploy. */
   hasOtherCode?(type: string): boolean;
   /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
-  request(op: ActorOperation, bytes: number): Promise<Answer>;
+  request(op: ActorOperation, bytes: number): Promise<StoreResponse>;
   /** Reads an actor. The outcome is `read_actor_ok` or an error. The returned index can be passed to `watch`. */
-  read(type: string, id: string, seen: number | null): Promise<Answer>;
+  read(type: string, id: string, seen: number | null): Promise<StoreResponse>;
   /** Reads an actor's stored row, which is null if it does not exist. The read is linearizable. */
   readRow(type: string, id: string): Promise<{ readonly row: ActorRow | null; readonly index: number }>;
   /**
@@ -82,7 +82,7 @@ export type ActorService = {
 /**
  * The outcome of an operation. `index` is the commit index at which it was applied or read, or null if there is none.
  */
-export type Answer = { readonly outcome: ClientOutcome; readonly index: number | null };
+export type StoreResponse = { readonly outcome: ClientOutcome; readonly index: number | null };
 
 /** One page of results. `index` is the commit index at which the page was read. */
 export type Page<T> = { readonly items: readonly T[]; readonly hasMore: boolean; readonly index: number };

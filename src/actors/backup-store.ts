@@ -1,5 +1,5 @@
 import type { RestoreOperation } from '../../machines/operations.ts';
-import type { Answer } from './actor-service.ts';
+import type { StoreResponse } from './actor-service.ts';
 
 /** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records, and may be empty. */
 export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
@@ -19,5 +19,5 @@ export type BackupStore = {
    * @throws HttpError if the store is unavailable
    */
   backup(send: (header: BackupHeader, pages: BackupPages) => Promise<void>): Promise<void>;
-  restore(op: RestoreOperation, bytes: number): Promise<Answer>;
+  restore(op: RestoreOperation, bytes: number): Promise<StoreResponse>;
 };

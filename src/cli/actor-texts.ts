@@ -136,7 +136,7 @@ export function headline(title: string, { value, status }: ActorSnapshot): strin
 /** `--json` has the whole stack. */
 const SHOWN_FRAMES = 10;
 
-/** Answers why an actor is in its state. @param steps its latest ones */
+/** Explains why an actor is in its state. @param steps its latest ones */
 export function explanationText(title: string, snapshot: ExplainedSnapshot, steps: readonly Step[]): string {
   const { status, since, error, stack, timers, invocations, accepts, version, context, output } = snapshot;
   const isHalted = status === 'paused' || status === 'error';

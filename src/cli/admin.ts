@@ -190,8 +190,8 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   }
   try {
     if (store === 'conflict' || options.action === 'init' || options.action === 'compact') {
-      const answer = await (store === 'conflict' ? askConflictStore(options) : postToNode(options));
-      process.stdout.write(`${options.isJson ? JSON.stringify(answer) : describe(answer)}\n`);
+      const response = await (store === 'conflict' ? askConflictStore(options) : postToNode(options));
+      process.stdout.write(`${options.isJson ? JSON.stringify(response) : describe(response)}\n`);
       return 0;
     }
     const members = await carryOut(options, httpTransport(options.address));
@@ -203,19 +203,19 @@ export async function adminCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-type NodeAnswer =
+type NodeResponse =
   | { readonly nodes: readonly string[]; readonly unreachable: readonly string[] }
   | { readonly bootstrapped: boolean }
   | { readonly beforeBytes: number; readonly afterBytes: number };
 
 /** Carries out an action that concerns only the asked node. */
-function postToNode(options: AdminOptions): Promise<NodeAnswer> {
+function postToNode(options: AdminOptions): Promise<NodeResponse> {
   if (options.action === 'compact') progress()("copying the node's data");
   return askNode(options, options.action, {});
 }
 
 /** Shows or changes the members of the conflict store. The asked node decides alone, and tells the others. */
-function askConflictStore(options: AdminOptions): Promise<NodeAnswer> {
+function askConflictStore(options: AdminOptions): Promise<NodeResponse> {
   const { action, change, address } = options;
   if (action === 'members') return askNode(options, 'members', null);
   if ((action === 'add' || action === 'remove') && change.learners === undefined)
@@ -231,24 +231,26 @@ async function askNode(
   { address, timeoutMs }: AdminOptions,
   path: string,
   posted: object | null,
-): Promise<NodeAnswer> {
+): Promise<NodeResponse> {
   const request = { ...address, timeoutMs, ...(posted !== null && { method: 'POST', body: posted }) };
   const { status, body } = await requestJson(`${address.url}/${path}`, request).catch((error: Error) => {
     throw new AdminError(0, `${error.message}; the node may still complete it`);
   });
-  if (status === 200) return body as NodeAnswer;
+  if (status === 200) return body as NodeResponse;
   const { code = 0, text = `the node responded with ${status}` } = isFields(body) ? body : {};
   throw new AdminError(Number(code), String(text));
 }
 
-function describe(answer: NodeAnswer): string {
-  if ('nodes' in answer)
-    return answer.nodes
-      .map((name) => (answer.unreachable.includes(name) ? `${name}  member, unreachable` : `${name}  member`))
+function describe(response: NodeResponse): string {
+  if ('nodes' in response)
+    return response.nodes
+      .map((name) =>
+        response.unreachable.includes(name) ? `${name}  member, unreachable` : `${name}  member`,
+      )
       .join('\n');
-  if ('bootstrapped' in answer)
-    return answer.bootstrapped ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
-  return `Compacted the node's files from ${formatBytes(answer.beforeBytes)} to ${formatBytes(answer.afterBytes)}.`;
+  if ('bootstrapped' in response)
+    return response.bootstrapped ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
+  return `Compacted the node's files from ${formatBytes(response.beforeBytes)} to ${formatBytes(response.afterBytes)}.`;
 }
 
 async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {

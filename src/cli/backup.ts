@@ -74,9 +74,9 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    const answer = await openBackup(address, (warning) => warnings.push(warning));
+    const response = await openBackup(address, (warning) => warnings.push(warning));
     try {
-      await pipeline(answer, verified, createWriteStream(unfinished, { flush: true, mode: 0o600 }));
+      await pipeline(response, verified, createWriteStream(unfinished, { flush: true, mode: 0o600 }));
       renameSync(unfinished, file);
     } catch (error) {
       const { syscall = '', code } = error as NodeJS.ErrnoException;
@@ -102,9 +102,9 @@ async function openBackup(
   warn: (text: string) => void,
 ): Promise<AsyncIterable<Buffer>> {
   if (await isEtcd(address)) return (await import('../server/etcd/migration.ts')).backUpEtcd(address, warn);
-  const answer = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: TIMEOUT_MS });
-  if (answer.statusCode !== 200) throw new Error(reasonIn(await text(answer)));
-  return answer;
+  const response = await openRequest(`${address.url}/backup`, { ...address, timeoutMs: TIMEOUT_MS });
+  if (response.statusCode !== 200) throw new Error(reasonIn(await text(response)));
+  return response;
 }
 
 async function isEtcd({ url, ca, cert, key }: HttpAddress): Promise<boolean> {
@@ -246,12 +246,12 @@ async function readParts(
 async function send(address: HttpAddress, body: object, timeoutMs = TIMEOUT_MS): Promise<void> {
   const endMs = monotonicMs() + timeoutMs;
   for (;;) {
-    const answer = await requestJson(`${address.url}/restore`, { ...address, method: 'POST', body }).catch(
+    const response = await requestJson(`${address.url}/restore`, { ...address, method: 'POST', body }).catch(
       (error: Error) => ({ status: 503, body: { text: error.message } }),
     );
-    if (answer.status === 200) return;
-    const mayPass = answer.status === 429 || answer.status >= 500;
-    if (!mayPass || monotonicMs() > endMs) throw new Error(reasonIn(JSON.stringify(answer.body)));
+    if (response.status === 200) return;
+    const mayPass = response.status === 429 || response.status >= 500;
+    if (!mayPass || monotonicMs() > endMs) throw new Error(reasonIn(JSON.stringify(response.body)));
     await sleep(RETRY_MS);
   }
 }
@@ -265,8 +265,8 @@ const sizeText = (bytes: number) =>
   bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 
 function reasonIn(body = ''): string {
-  const answer = parseJson(body);
-  return isFields(answer) ? String(answer.text) : 'no node responds at that address';
+  const parsed = parseJson(body);
+  return isFields(parsed) ? String(parsed.text) : 'no node responds at that address';
 }
 
 function fail(command: string, subject: string, error: unknown, result?: string): number {

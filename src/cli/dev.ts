@@ -84,7 +84,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
     files,
     inspect ? INSPECTOR : null,
   );
-  const server = createServer((asked, answer) => void forward(reloader, asked, answer));
+  const server = createServer((asked, response) => void forward(reloader, asked, response));
   await once(server.listen(options.http.port, options.http.host), 'listening').catch((error: Error) => {
     throw new UsageError(`--http ${http}: ${error.message}`, 'choose another address');
   });
@@ -257,12 +257,12 @@ class Reloader {
 }
 
 /** Passes a request to the node. During a reload it waits, so that no client meets a closed port. */
-async function forward(reloader: Reloader, asked: IncomingMessage, answer: ServerResponse): Promise<void> {
+async function forward(reloader: Reloader, asked: IncomingMessage, response: ServerResponse): Promise<void> {
   const target = await firstValueFrom(reloader.target.pipe(filter((url) => url !== undefined)));
   const fail = (status: number, code: number, applied: false | 'unknown', text: string) => {
-    if (answer.headersSent) return void answer.destroy();
-    answer.writeHead(status, { 'content-type': 'application/json', 'retry-after': '1' });
-    answer.end(JSON.stringify({ code, text, applied }));
+    if (response.headersSent) return void response.destroy();
+    response.writeHead(status, { 'content-type': 'application/json', 'retry-after': '1' });
+    response.end(JSON.stringify({ code, text, applied }));
   };
   if (asked.socket.destroyed) return;
   if (target === null)
@@ -283,13 +283,13 @@ async function forward(reloader: Reloader, asked: IncomingMessage, answer: Serve
         headers['actorum-problem'] = encodeURIComponent(
           String(Buffer.from(shortened(reloader.problem, 1000))),
         );
-      answer.writeHead(got.statusCode ?? 502, headers).flushHeaders();
-      pipeline(got, answer, () => {});
+      response.writeHead(got.statusCode ?? 502, headers).flushHeaders();
+      pipeline(got, response, () => {});
     },
   );
   passed.on('error', ({ message }) =>
     fail(504, ERROR.timeout, 'unknown', `the node is not responding: ${message}`),
   );
-  answer.on('close', () => passed.destroy());
+  response.on('close', () => passed.destroy());
   asked.pipe(passed);
 }

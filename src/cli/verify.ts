@@ -251,7 +251,7 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
     settings,
     initialValue,
   };
-  // Only mode lww of the conflict store answers with timestamps.
+  // Only mode lww of the conflict store replies with timestamps.
   const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
   const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
   const hasFinalReads = history.isJepsen && OPERATIONS[workload.name]?.includes('final_read');

@@ -212,7 +212,7 @@ class SharedStream {
       // The refusals come first.
       if (!isConnected && (line === null || !('status' in line))) {
         isConnected = true;
-        this.#nodes.answered(node);
+        this.#nodes.noteResponse(node);
         for (const watcher of served()) {
           watcher.misses = 0;
           watcher.grace.reset();
@@ -238,8 +238,8 @@ class SharedStream {
         isMoving = true;
         throw new Error('another node may still have the snapshots');
       }
-      const answer = { status: line.status, header: () => null, body: line.error, text: '' };
-      const { reason, isTransient } = refusal(request, answer);
+      const rejection = { status: line.status, header: () => null, body: line.error, text: '' };
+      const { reason, isTransient } = refusal(request, rejection);
       // The credentials of an open stream may have expired. Only the refusal of a new request is final.
       const mayHaveExpired = isConnected && (line.status === 401 || line.status === 403);
       if (!isTransient && !mayHaveExpired && !watcher.grace.covers(line.status))

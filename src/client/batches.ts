@@ -2,10 +2,10 @@ import type { Json } from '../../machines/json.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
-import { type Answer, answerOf } from './responses.ts';
+import { type RawResponse, toRawResponse } from './responses.ts';
 
 /** The response to one attempt, or the error of `fetch`. */
-export type Exchanged = Answer | { readonly error: unknown };
+export type Exchanged = RawResponse | { readonly error: unknown };
 
 type Call = {
   readonly node: ClusterNode;
@@ -98,7 +98,7 @@ export class Batches {
     this.#open += 1;
     try {
       const response = await this.#send(node, calls.length > 1 ? batchOf(calls) : request, controller.signal);
-      result = answerOf(response, await response.text());
+      result = toRawResponse(response, await response.text());
     } catch (error) {
       result = { error };
     }

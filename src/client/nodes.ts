@@ -65,7 +65,7 @@ export class Nodes {
     this.#current = node;
   }
 
-  answered(node: ClusterNode): void {
+  noteResponse(node: ClusterNode): void {
     node.failures = 0;
     node.readyAtMs = 0;
   }

@@ -6,7 +6,7 @@ import { checkDeadline } from './options.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
-import { classify, type Failure, MODE, type Reply, unanswered } from './responses.ts';
+import { classify, type Failure, MODE, networkFailure, type Reply } from './responses.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
@@ -126,11 +126,11 @@ export async function perform(
       // A repetition goes alone, in case that another call of its batch was the slow one.
       const mayShare = attempts === 1 && options.batch && !request.isAlone;
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
-      const answer = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
+      const response = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
         batches.exchange(node, request, mayShare, done),
       );
-      if (answer !== undefined && 'header' in answer && answer.header(MODE) !== null) {
-        connection.mode = answer.header(MODE);
+      if (response !== undefined && 'header' in response && response.header(MODE) !== null) {
+        connection.mode = response.header(MODE);
         if (named !== undefined) {
           // The conflict store refuses an `Idempotency-Key`, so no attempt was applied.
           named.end();
@@ -141,7 +141,7 @@ export async function perform(
           continue;
         }
       }
-      if (answer === undefined && lifetime.isOver) {
+      if (response === undefined && lifetime.isOver) {
         mayBeApplied ||= request.method !== 'GET';
         if (isUnrepeatable && !call.signal?.aborted) nodes.failed(node, startedAtMs);
         // The reason of an earlier failure says more than that the last attempt was aborted.
@@ -149,12 +149,12 @@ export async function perform(
         break;
       }
       const result =
-        answer === undefined
+        response === undefined
           ? silence(request, `no response within ${timeoutMs} ms`)
-          : 'error' in answer
-            ? unanswered(request, answer.error)
-            : classify(request, answer, seen);
-      if ('index' in result || !result.isTransient) nodes.answered(node);
+          : 'error' in response
+            ? networkFailure(request, response.error)
+            : classify(request, response, seen);
+      if ('index' in result || !result.isTransient) nodes.noteResponse(node);
       else nodes.failed(node, startedAtMs, result.pauseMs);
       if ('index' in result) {
         connection.saw(result.index);
@@ -170,7 +170,7 @@ export async function perform(
       const isFinal = isUnrepeatable && mayBeApplied;
       last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };
       // The request may be large, or the connection slow.
-      if (answer === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
+      if (response === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
     }
   } finally {
     lifetime.close();

@@ -26,7 +26,7 @@ export type Reply = {
 };
 
 /** A complete response: of an HTTP request, or of one call of a batch. */
-export type Answer = {
+export type RawResponse = {
   readonly status: number;
   /** @param name in lower case */
   header(name: string): string | null;
@@ -35,7 +35,7 @@ export type Answer = {
   readonly text: string;
 };
 
-export function answerOf({ status, headers }: Response, text: string): Answer {
+export function toRawResponse({ status, headers }: Response, text: string): RawResponse {
   return { status, header: (name) => headers.get(name), body: parseJson(text), text };
 }
 
@@ -59,15 +59,15 @@ const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503
  * Interprets a complete response.
  * @param seen the highest index that the session had seen when the request was sent
  */
-export function classify(request: Request, answer: Answer, seen: number): Reply | Failure {
-  const { status, header, body, text } = answer;
+export function classify(request: Request, response: RawResponse, seen: number): Reply | Failure {
+  const { status, header, body, text } = response;
   const isRead = request.method === 'GET';
   const unusable = (reason: string): Failure => {
     return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
   const mode = header(MODE);
   const isMissingKey = status === 404 && isRead && (header(INDEX) ?? mode) !== null;
-  if (status >= 300 && !isMissingKey) return refusal(request, answer);
+  if (status >= 300 && !isMissingKey) return refusal(request, response);
   if (body === undefined) return unusable(`the response is not JSON: ${inBrief(text)}`);
   if (mode !== null) return { status, body, index: 0, written: 0, mode };
   const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
@@ -95,7 +95,7 @@ export function classify(request: Request, answer: Answer, seen: number): Reply 
  * Interprets a response that is no success. Only a node's error is definite, and each has the field `applied`. Any other
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
-export function refusal(request: Request, { status, header, body }: Answer): Failure {
+export function refusal(request: Request, { status, header, body }: RawResponse): Failure {
   const { text, applied, value, accepts, issues, filling } = (body ?? {}) as {
     readonly [name: string]: Json;
   };
@@ -126,7 +126,7 @@ const UNSENT = /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|.*(
 const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_/;
 
 /** Interprets an error of `fetch`, which has Node's error as its `cause`. */
-export function unanswered(request: Request, error: unknown): Failure {
+export function networkFailure(request: Request, error: unknown): Failure {
   const { code, message } = (causeOf(error) ?? {}) as { readonly code?: unknown; readonly message?: unknown };
   const name = String(code);
   const isCertain = request.method === 'GET' || UNSENT.test(name);

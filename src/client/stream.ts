@@ -17,7 +17,7 @@ import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { answerOf, type Failure, refusal, unanswered } from './responses.ts';
+import { type Failure, networkFailure, refusal, toRawResponse } from './responses.ts';
 import type { Demand } from './watch.ts';
 
 /** The server-sent events of one index. A transaction has several, and only its last one has an id. */
@@ -88,7 +88,7 @@ export function follow(
         catchError((error) => {
           const { reason, status, isTransient } = failureOf(request, error);
           if (Number(cursor) > Number(before)) {
-            nodes.answered(node);
+            nodes.noteResponse(node);
             misses = 0;
             asked.clear();
           }
@@ -120,7 +120,7 @@ class Refused {
 
 /** Interprets an error of `eventsFrom`. */
 export function failureOf(request: Request, error: unknown): Failure {
-  return error instanceof Refused ? error.failure : unanswered(request, error);
+  return error instanceof Refused ? error.failure : networkFailure(request, error);
 }
 
 /**
@@ -137,7 +137,7 @@ export function eventsFrom(
     const response = await connection.send(node, request, signal);
     const isStream = response.headers.get('content-type')?.startsWith('text/event-stream');
     if (response.status === 200 && isStream && response.body !== null) return response.body.getReader();
-    throw new Refused(refusal(request, answerOf(response, await response.text())));
+    throw new Refused(refusal(request, toRawResponse(response, await response.text())));
   };
   const decoder = new TextDecoder();
   let rest = '';

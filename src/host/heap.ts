@@ -30,7 +30,7 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
     setFlagsFromString('--external-memory-accounted-in-global-limit');
   // By default, the heap may grow to four times its live size between two collections. Steps promote so much
   // that a limit of 70 % would cost a tenth of the throughput.
-  // The nodes of a cluster allocate alike. With equal limits they would all collect at once, and no majority would answer.
+  // The nodes of a cluster allocate alike. With equal limits they would all collect at once, stalling the majority.
   const percent = GROWTH_PERCENT[load] * (0.75 + (freshSeed() % 500) / 1000);
   setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
   // Node 24 lets the young generation grow to 128 MiB, which almost doubles the memory of a node and saves no time.

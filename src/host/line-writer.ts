@@ -75,7 +75,7 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
       if (stopped) return;
       length += line.length;
       waiting.push(line);
-      // An immediate runs after the callbacks of this turn's input, so all answers to it leave together.
+      // An immediate runs after the callbacks of this turn's input, so all replies to it leave together.
       turnEnd ??= setImmediate(flush);
     },
     flush,

@@ -10,11 +10,11 @@ export type JsonRequest = Omit<HttpAddress, 'url'> & {
   readonly timeoutMs?: number;
 };
 
-export type JsonAnswer = { readonly status: number; readonly body: unknown };
+export type JsonResponse = { readonly status: number; readonly body: unknown };
 
 /**
  * Sends one request to the HTTP interface of a node. Unlike `fetch`, it accepts certificates of a private CA.
- * @returns the answer, as soon as its headers are there
+ * @returns the response, as soon as its headers are there
  * @throws Error when no response comes; the message says why
  */
 export async function openRequest(
@@ -34,14 +34,14 @@ export async function openRequest(
   );
 }
 
-/** Sends one request, and reads the answer. `body` is undefined if it is not JSON. Otherwise like `openRequest`. */
-export async function requestJson(url: string, options: JsonRequest = {}): Promise<JsonAnswer> {
+/** Sends one request, and reads the response. `body` is undefined if it is not JSON. Otherwise like `openRequest`. */
+export async function requestJson(url: string, options: JsonRequest = {}): Promise<JsonResponse> {
   const response = await openRequest(url, options);
-  // Another program may answer there, with a body that is not JSON.
+  // Another program may respond there, with a body that is not JSON.
   return { status: response.statusCode ?? 0, body: parseJson(await text(response)) };
 }
 
-/** A `fetch` for the client that trusts this CA. It reads each answer to its end, so it cannot follow streams. */
+/** A `fetch` for the client that trusts this CA. It reads each response to its end, so it cannot follow streams. */
 export function fetchTrusting(ca: string | undefined): typeof fetch {
   return async (url, { method, headers, body, signal } = {}) => {
     const response = await send(String(url), { method, headers, signal, ca } as RequestOptions, body);

@@ -44,7 +44,7 @@ export type Stdio = {
 };
 
 /**
- * The most lines in one turn. Clients that wait for their answers rarely send more together. The limit keeps a burst
+ * The most lines in one turn. Clients that wait for their replies rarely send more together. The limit keeps a burst
  * of requests for large values from using up the memory.
  */
 const LINES_PER_TURN = 64;

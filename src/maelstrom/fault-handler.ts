@@ -21,22 +21,22 @@ const INJECT = v.object({
   sync_delay_ms: within(0, MAX_DELAY_MS),
 });
 
-type Answer = (src: string, dest: string, body: { readonly [name: string]: Json }) => void;
+type SendReply = (src: string, dest: string, body: { readonly [name: string]: Json }) => void;
 
 /**
- * Handles `inject` requests (`--allow-faults`): removes them from the input before the node sees them, and answers
+ * Handles `inject` requests (`--allow-faults`): removes them from the input before the node sees them, and replies to
  * them. They belong to no workload. The reply has no `msg_id`, because it comes from the host and not from the node.
  */
 export class FaultHandler {
   readonly #usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number };
-  readonly #answer: Answer;
+  readonly #sendReply: SendReply;
   clockOffsetMs: number;
   syncDelayMs: number;
 
   /** @param usual the settings at the start; `null` in a request restores them */
-  constructor(usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number }, answer: Answer) {
+  constructor(usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number }, sendReply: SendReply) {
     this.#usual = usual;
-    this.#answer = answer;
+    this.#sendReply = sendReply;
     this.clockOffsetMs = usual.clockOffsetMs;
     this.syncDelayMs = usual.syncDelayMs;
   }
@@ -63,7 +63,7 @@ export class FaultHandler {
     const reply = asked.ok
       ? { type: 'inject_ok' }
       : { type: 'error', code: ERROR.malformedRequest, text: asked.text };
-    this.#answer(dest, src, { ...reply, in_reply_to: body.msg_id });
+    this.#sendReply(dest, src, { ...reply, in_reply_to: body.msg_id });
     return true;
   }
 }

@@ -155,7 +155,7 @@ export class Node {
   }
 
   #fail(failure: DiskFailure): void {
-    // Observers first: a node that has not answered `init` yet exits in the next line.
+    // Observers first: a node that has not replied to `init` yet exits in the next line.
     emit(this.#streams.failures, failure);
     this.#io.inbox.next({ type: 'node.failed', text: failure.text });
   }

@@ -162,17 +162,17 @@ export class Streams {
 export type Replica = {
   readonly kind: 'raft' | 'conflict store' | 'protocol';
   readonly responses: Subject<readonly ClientResponse[]>;
-  /** Emits once if the disk fails. By then all pending requests have been answered and the replica has stopped. */
+  /** Emits once if the disk fails. By then all pending requests have a response and the replica has stopped. */
   readonly failures: Subject<DiskFailure>;
   /** True in a single-node cluster. */
   readonly isAlone: boolean;
   start(): void;
-  /** Accepts client requests. Their answers are emitted on `answers`. */
+  /** Accepts client requests. Their responses are emitted on `responses`. */
   submit(requests: readonly ClientRequest[]): void;
   /** Accepts messages from other nodes, in the order of their arrival. */
   deliver(messages: readonly NodeMessage[]): void;
   /** Ends the turn (one batch of input): sends all messages and disk writes that the batch has caused. */
   endTurn(): void;
-  /** Calls back once every request that can finish without another peer message has been answered. */
+  /** Calls back once every request that can finish without another peer message has a response. */
   drain(completed: () => void): void;
 };

@@ -117,7 +117,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     const { elapsedTime: ms, statusCode: status } = reply;
     // Keep streams out of the latency metrics, because the client decides how long they stay open.
     if (!wantsEvents(request) || status !== 200) {
-      metrics.answered(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
+      metrics.recordResponse(request.method, request.routeOptions.url ?? 'unknown', status, ms / 1000);
       if (status < 500 && ms > limits.slowMs && !isWait(request))
         requestLog.add(request, reply, status, 'slow request');
     }
@@ -140,7 +140,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const all = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
     backend.addRoutes(routes);
-    addBatchRoute(routes, { admit, answered: metrics.answered });
+    addBatchRoute(routes, { admit, recordResponse: metrics.recordResponse });
     addResource(
       routes,
       '/metrics',
@@ -327,7 +327,7 @@ function convertFrameworkError({ statusCode = 500, message }: FastifyError, body
   return new HttpError(500, ERROR.crash, "internal error; see the node's log for details");
 }
 
-/** Answers a request that the HTTP parser has rejected, and closes the connection. */
+/** Responds to a request that the HTTP parser has rejected, and closes the connection. */
 function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();

@@ -61,10 +61,10 @@ function createBackupStore(node: ServedNode, format: ClusterFormat): BackupStore
       await send(header, backupPages(items)).finally(() => items.close());
     },
     async restore(op, bytes) {
-      const answer = await node.request(op, bytes);
+      const response = await node.request(op, bytes);
       // A follower refuses clients until it has applied the end of the restore itself.
-      if (op.action === 'end' && answer.index !== null) await node.reaches(answer.index, CATCH_UP_MS);
-      return answer;
+      if (op.action === 'end' && response.index !== null) await node.reaches(response.index, CATCH_UP_MS);
+      return response;
     },
   };
 }

@@ -12,7 +12,7 @@ import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict
 import { checkDirectory } from '../stores/conflict/directory.ts';
 import type { Transport } from '../stores/raft/admin/changes.ts';
 import { httpTransport } from '../stores/raft/admin/http-transport.ts';
-import { fetchInvitation, joinCluster, NoAnswer } from '../stores/raft/joining.ts';
+import { fetchInvitation, joinCluster, NoResponse } from '../stores/raft/joining.ts';
 import { NetworkNode } from '../stores/raft/network-node.ts';
 import type { Invitation } from '../stores/raft/served-node.ts';
 import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
@@ -284,7 +284,7 @@ function joinInBackground(
       const text = `${formatOption('join')} ${url}: ${error.message}`;
       if (signal.aborted) return;
       // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
-      if (error instanceof NoAnswer && !isMember(running)) running.replica.halt(text);
+      if (error instanceof NoResponse && !isMember(running)) running.replica.halt(text);
       else log.error(text);
     },
   );
@@ -485,8 +485,8 @@ async function guardBootstrap(
 
 /** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
 function initialMembersWith(id: string, invitation: Invitation | null): readonly string[] {
-  const founders = invitation?.founders ?? [];
-  return founders.length > 1 && founders.includes(id) ? founders : [];
+  const voters = invitation?.founders ?? [];
+  return voters.length > 1 && voters.includes(id) ? voters : [];
 }
 
 function listMemberNames(members: Addresses, id: string): readonly string[] {

@@ -12,7 +12,7 @@ type Sender = {
 };
 
 /**
- * Deduplicates forwarded requests, which a node resends until it gets an answer. Temporary rejections are not in the
+ * Deduplicates forwarded requests, which a node resends until it gets a response. Temporary rejections are not in the
  * store, so this class remembers them. Otherwise a late duplicate could be applied after the client was told that its
  * request had failed.
  */
@@ -34,7 +34,7 @@ export class ForwardedRequests {
     };
   }
 
-  /** Forgets the unanswered requests when the actors' owner closes, so that they can run again when they are resent. */
+  /** Forgets the requests in flight when the actors' owner closes, so that they can run again when they are resent. */
   abandon(): void {
     for (const sender of this.#senders.values()) sender.open = new TransientMap();
   }

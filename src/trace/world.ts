@@ -87,7 +87,7 @@ function applyStep(world: World, record: StepRecord): void {
   const { actor, ended } = record;
   const known = actors.get(actor);
   actors.delete(actor);
-  // Properties still read the root of a protocol in its final state.
+  // Forget an actor that has ended, unless it is the root of a protocol: properties can check its final state.
   if (ended && actor !== 'node') return;
   actors.set(actor, actorAfter(record, known));
   if (actors.size > MAX_ACTORS) forgetOne(actors);

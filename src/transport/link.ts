@@ -19,7 +19,7 @@ export type LinkHost = {
   addressOf(node: string): string | null;
   isMember(node: string): boolean;
   sendHandshake(connection: Connection, to: string, lane: Lane): void;
-  /** Takes the answer to the handshake. Returns why the connection cannot be used, or null. */
+  /** Takes the response to the handshake. Returns why the connection cannot be used, or null. */
   accept(value: unknown, from: string): string | null;
   /** Messages were dropped. */
   onDropped(count: number): void;
@@ -158,7 +158,7 @@ export class Link {
   }
 
   /** What a connection that is closed before the handshake can mean. */
-  get #noAnswer(): string {
+  get #noResponseReason(): string {
     const tls = this.#host.tls.current;
     const lack = tls !== null && 'secrets' in tls ? 'it has no --token-file' : 'it does not use TLS';
     const difference = tls === null ? 'it uses TLS or a --token-file, and this node does not' : lack;
@@ -190,8 +190,8 @@ export class Link {
   #closed(reason: string | null): void {
     this.#connection = null;
     if (this.#state === 'closed') return;
-    const isUnanswered = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
-    const why = this.#reason ?? (isUnanswered ? this.#noAnswer : reason);
+    const lacksResponse = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
+    const why = this.#reason ?? (lacksResponse ? this.#noResponseReason : reason);
     this.#host.onDown(
       why === null ? null : explain(why, this.#host.tls.current),
       this.#reason !== null || isLasting(why),

@@ -24,7 +24,7 @@ export type PeerState = {
 export const FOREIGN =
   'belongs to another cluster: correct its addresses, or, if one cluster has replaced the other, start the old nodes with empty data directories';
 
-/** Whether a node of another cluster answers at this peer's address. */
+/** Whether a node of another cluster responds at this peer's address. */
 export function isForeign({ refusal }: PeerState): boolean {
   return refusal?.endsWith(FOREIGN) === true;
 }

@@ -143,10 +143,10 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
       addressOf: (node) => book.of(node),
       sendHandshake: (connection, to) => connection.say('greeting', handshakeTo(to, lane)),
       accept: (value, from) => {
-        const answer = readHandshake(value);
-        if (typeof answer === 'string') return answer;
-        if (answer.from !== from) return `${answer.from} responds there: correct the address of ${from}`;
-        return exchange.accept(reachable(answer, null)) ?? agreement.meet(answer);
+        const response = readHandshake(value);
+        if (typeof response === 'string') return response;
+        if (response.from !== from) return `${response.from} responds there: correct the address of ${from}`;
+        return exchange.accept(reachable(response, null)) ?? agreement.meet(response);
       },
       onDropped: (count) => {
         peerOf(name).dropped += count;

@@ -5,7 +5,7 @@ export type LoggedMessage = {
   readonly src: string;
   readonly dest: string;
   readonly type: string;
-  /** The start of its JSON text, with or without the envelope; empty if the log had no room for it. */
+  /** The start of its JSON text, with or without the envelope; empty if the log had no space for it. */
   readonly text: string;
   readonly sentMs: number;
   /** When its first copy arrived, or it was lost; null if it was still on its way at the end. */

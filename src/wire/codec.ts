@@ -54,7 +54,7 @@ export type Decoded =
       readonly namesCluster: boolean;
       readonly message: NodeMessage | null;
     })
-  /** A reply. Nodes send no requests that are answered in this way, so it is ignored. */
+  /** A reply. Nodes send no requests that get such a reply, so it is ignored. */
   | { readonly type: 'reply' }
   /** Not a valid message. */
   | { readonly type: 'garbage'; readonly warning: string };
@@ -210,7 +210,7 @@ function replyTo(msgId: unknown): ReplyTo | undefined {
 }
 
 /**
- * Whether a message is a reply: an error or a `…_ok` message with `in_reply_to`. Replies are never answered, because
+ * Whether a message is a reply: an error or a `…_ok` message with `in_reply_to`. A node never replies to one, because
  * two nodes could then exchange replies for ever.
  */
 function isReply(body: Body): boolean {

@@ -6,7 +6,7 @@ import { DELETED_VIEW } from './stored-actors.ts';
 
 /** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */
 
-/** The result of a request, which a store keeps so that each retry of the request gets the same answer. */
+/** The result of a request, which a store keeps so that each retry of the request gets the same response. */
 export type StoredResult = {
   /** The index at which the request was applied. */
   readonly index: number;
@@ -35,7 +35,7 @@ export const RETENTION_MS = {
   least: 60_000,
   most: 36_525 * 24 * 3_600_000,
 } as const;
-/** The most results that the Raft store keeps for a client that does not acknowledge its answers. */
+/** The most results that the Raft store keeps for a client that does not acknowledge its responses. */
 export const MAX_RESULTS = 10_000;
 /** A stored result includes the view of its actor only if the view has at most this many characters. */
 export const MAX_VIEW_LENGTH = 2048;

@@ -56,7 +56,7 @@ export function fromPrintable<T extends Content>(content: T): T {
   return { ...content, value: atob(content.value as string), encoding: 'binary' };
 }
 
-/** Whether each code unit fits into a byte. V8 answers this at once for a string that it stores in bytes. */
+/** Whether each code unit fits into a byte. V8 decides this at once for a string that it stores in bytes. */
 export function isBytes(text: string): boolean {
   return !/[\u0100-\uffff]/.test(text);
 }

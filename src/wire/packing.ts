@@ -28,7 +28,7 @@ const NodeBuffer = globalThis.Buffer as typeof Buffer | undefined;
 
 /**
  * Encodes a value.
- * @param headBytes leaves so much room, up to 255 bytes, at the start of a result in bytes
+ * @param headBytes leaves this much free space, up to 255 bytes, at the start of a result in bytes
  */
 export function pack(value: Json, headBytes = 0): string | Uint8Array {
   if (!hasLongString(value)) return JSON.stringify(value);

@@ -74,7 +74,7 @@ type Batch = {
 /**
  * Creates a receiver. It takes the nodes of the cluster from the first valid init, as the chart does.
  *
- * @param warn called with one sentence for each line that cannot be answered
+ * @param warn called with one sentence for each line that cannot get a reply
  * @param workload selects the requests that clients may send
  * @param hasActors whether the node runs the user's machines in place of a workload
  */
@@ -205,7 +205,7 @@ export function createRawReceiver(warn: (text: string) => void, workload?: Workl
     const isTrusted = workload === undefined || from === 'lin-kv' || init.nodeIds.includes(from);
     const error = isTrusted ? null : findRequestError(workload, body);
     if (error === null) return [{ type: 'peers.received', messages: [message] }];
-    // The I/O chart answers echo in every workload, and ignores replies.
+    // The I/O chart replies to echo in every workload, and ignores replies.
     if (body.type === 'echo' || 'in_reply_to' in body) return usual.receive([line]);
     const msgId = typeof body.msg_id === 'number' ? body.msg_id : null;
     return [{ type: 'invalid.received', client: from, dest: init.nodeId, msgId, ...error }];

@@ -144,7 +144,7 @@ const RECORDS = new Map<string | undefined, v.GenericSchema>([
 
 export function isRestoreOperation(op: unknown): op is RestoreOperation {
   if (!isFields(op) || typeof op.id !== 'string' || op.id === '') return false;
-  // Leaves room for the writes after the restore.
+  // Leaves enough indexes for the writes after the restore.
   if (op.action === 'end') return isCount(op.parts) && isCount(op.floor) && op.floor < 2 ** 53 - 2 ** 48;
   if (op.action !== 'load') return op.action === 'abort';
   return isCount(op.part) && Array.isArray(op.records) && op.records.every(isBackupRecord);

@@ -19,7 +19,7 @@ export type StoredActor = {
 /** A step in the history of an actor, and the index at which it was committed. */
 export type HistoryEntry = { readonly index: number; readonly step: StoredStep };
 
-/** The view of a deleted actor, in streams and in the answers to repeated requests. */
+/** The view of a deleted actor, in streams and in the responses to repeated requests. */
 export const DELETED_VIEW = toJson({ value: null, status: 'stopped', context: null, output: null });
 
 export const TIME_DIGITS = 16;

@@ -26,7 +26,7 @@ it('bench:peers counts failed gRPC calls, and notices a lost or doubled write', 
   const load = await closedLoop(writers.calls, 0, 200).finally(writers.close);
   server.close();
 
-  expect(load).toMatchObject({ answered: 199, failed: 1 });
+  expect(load).toMatchObject({ completed: 199, failed: 1 });
   const values = [...stored.values()];
   expect(keys.problemWith(values)).toBeNull();
   expect(keys.problemWith(values.slice(1))).toBe('the sum is 198, after 199 answers to 200 requests');

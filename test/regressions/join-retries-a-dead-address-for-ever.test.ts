@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Body } from '../../src/stores/raft/admin/changes.ts';
-import { joinCluster, NoAnswer } from '../../src/stores/raft/joining.ts';
+import { joinCluster, NoResponse } from '../../src/stores/raft/joining.ts';
 
 /**
  * A node with `--join` asked a member that was gone for ever. It never became ready, never exited, and logged no error.
@@ -32,12 +32,12 @@ const members = (...voters: string[]) => ({ type: 'members_ok', voters, outgoing
 const NOT_NOW = { type: 'error', code: 11, text: 'n2 has not caught up' };
 
 it.each([true, false])('a node gives up on a dead address (added before: %s)', async (wasAdded) => {
-  expect(await join(wasAdded, () => null)).toEqual([expect.any(NoAnswer), 30]);
+  expect(await join(wasAdded, () => null)).toEqual([expect.any(NoResponse), 30]);
 });
 
 it('a node gives up on a member that only knows its own view', async () => {
   const answer = (_: number, { local }: Body) => (local ? members('n1') : NOT_NOW);
-  expect(await join(false, answer)).toEqual([expect.any(NoAnswer), 30]);
+  expect(await join(false, answer)).toEqual([expect.any(NoResponse), 30]);
 });
 
 it('a learner may take longer to catch up', async () => {

@@ -23,9 +23,9 @@ it('lost large requests no longer count towards the limit once the leader answer
   // The leader answers small writes that were forwarded before the large one, so it may still be working on
   // the large one.
   link.takeResponse([], 1000);
-  link.noteAnswered(write(3, 100, 5));
+  link.noteResponse(write(3, 100, 5));
   expect(link.reserveBytes(write(2, 400_000, null), 1000)).toBe(false);
   link.takeResponse([], 1100);
-  link.noteAnswered(write(4, 100, 1050));
+  link.noteResponse(write(4, 100, 1050));
   expect(link.reserveBytes(write(2, 400_000, null), 1100)).toBe(true);
 });

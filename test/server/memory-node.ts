@@ -1,7 +1,7 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
-import type { Answer } from '../../src/actors/actor-service.ts';
+import type { StoreResponse } from '../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../src/actors/model/actor-types.ts';
 import { HISTORY_BYTES } from '../../src/replica/raft/keys/history.ts';
 import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
@@ -33,7 +33,7 @@ export class MemoryNode implements ServedNode {
   readonly #items = new StateItems();
   readonly keys: KeyStore;
   readonly requests: ClientOperation[] = [];
-  readonly #once = new Map<string, Answer>();
+  readonly #once = new Map<string, StoreResponse>();
   readonly peers = (): readonly PeerState[] => [
     {
       id: 'n2',
@@ -65,7 +65,7 @@ export class MemoryNode implements ServedNode {
     this.keys = new KeyStore(this.#items, historyBytes);
   }
 
-  async request(op: ClientOperation): Promise<Answer> {
+  async request(op: ClientOperation): Promise<StoreResponse> {
     this.requests.push(op);
     await this.stepper;
     const failure = this.failures.shift();
@@ -114,7 +114,7 @@ export class MemoryNode implements ServedNode {
     return this.index;
   }
 
-  #carryOut(op: ClientOperation): Answer {
+  #carryOut(op: ClientOperation): StoreResponse {
     const answer = (outcome: object) => ({ outcome: outcome as ClientOutcome, index: this.index });
     switch (op.type) {
       case 'read':

@@ -1,7 +1,7 @@
 import { nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
-/** Wrong on purpose: each node answers from its own copy. See docs/learn/lin-kv.md. */
+/** Wrong on purpose: each node replies from its own copy. See docs/learn/lin-kv.md. */
 
 type Write = { key: number; value: number };
 type Context = { peers: string[]; values: Record<string, number> };

@@ -17,7 +17,7 @@ import type { AttemptOrder, Command, JobCause, Report, StepOrder, StepReport, Tu
 /**
  * Encodes the steps that go to the executor process, and their reports. Node's IPC channel writes and parses the name of
  * every field of every object, so tuples take half as long. Both ends remember the rows of the latest batch, and send
- * only what the other end lacks. This relies on there being at most one unanswered `run` command.
+ * only what the other end lacks. This relies on there being at most one `run` command in flight.
  */
 
 /** Stands for the row that the actor had at the end of the latest `steps` report. */
@@ -79,7 +79,7 @@ export class NodeCodec {
     if (command.type !== 'run') return command;
     const turns = command.turns.map((turn) => this.#encodeTurn(turn));
     this.#turns = command.turns;
-    // The executor may answer this command, and forget these rows, before it reads the next one.
+    // The executor may respond to this command, and forget these rows, before it reads the next one.
     this.#reported = new Map();
     return { ...command, turns };
   }

@@ -240,7 +240,7 @@ export class Executor {
     this.#link = this.#launch(listener, reportsTasks);
   }
 
-  /** Starts using a new executor, and resends the calls that the previous executor left unanswered. */
+  /** Starts using a new executor, and resends the calls that were in flight to the previous one. */
   #resume(): void {
     this.#isRunning = true;
     this.#startError = null;

@@ -9,7 +9,7 @@ import type { ErrorOrigin } from './ports.ts';
  * keep working while the executor's main thread is blocked, or is about to crash.
  */
 
-/** The file descriptor of the socket on which the executor's watchdog thread answers the node's pings. */
+/** The file descriptor of the socket on which the executor's watchdog thread responds to the node's pings. */
 export const WATCHDOG_FD = 4;
 /** The file descriptor to which the executor writes each `Note` synchronously, so that notes survive a crash. */
 export const NOTES_FD = 5;

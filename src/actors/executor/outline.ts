@@ -7,7 +7,7 @@ import { REAL_ENVIRONMENT } from '../model/environment.ts';
 
 /**
  * The user's machines as plain data: their states, transitions and settings, without code. A node with an executor
- * process never imports the user's modules. This outline is enough for it to route requests, answer reads and draw
+ * process never imports the user's modules. This outline is enough for it to route requests, serve reads and draw
  * charts.
  */
 export type Outline = {

@@ -73,7 +73,7 @@ export type StepReport = StepResult & {
   isRetained?: true;
 };
 
-/** Returns the number of consecutive orders that a report answers. */
+/** Returns the number of consecutive orders that a report covers. */
 export function countOrders({ earlierEvents }: StepReport): number {
   return 1 + (earlierEvents?.length ?? 0);
 }
@@ -93,7 +93,7 @@ export type AttemptOrder = {
 export type ShowCall = { readonly name: string; readonly row: ActorRow };
 
 export type Command =
-  /** Runs these steps, or as many as fit in one time slice. The executor answers with a `steps` report. */
+  /** Runs these steps, or as many as fit in one time slice. The executor responds with a `steps` report. */
   | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
   /** Frees events of invocations in the executor, because their jobs have finished or were dropped. */
   | { readonly type: 'release'; readonly eventIds: readonly number[] }
@@ -110,7 +110,7 @@ export type Command =
   | { readonly type: 'stop'; readonly id: number }
   /** Tells the `onError` hook that the node has suspended an actor outside a step. */
   | { readonly type: 'suspended'; readonly name: string; readonly fault: Fault }
-  /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor answers with a `return` report. */
+  /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor responds with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 
 /** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */
@@ -148,5 +148,5 @@ export type Report =
       readonly actor?: string;
       readonly text: string;
     }
-  /** The answer to a `call` command. */
+  /** The response to a `call` command. */
   | ({ readonly type: 'return'; readonly id: number } & Returned<unknown>);

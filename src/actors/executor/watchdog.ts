@@ -7,8 +7,8 @@ import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 
 /**
  * The start-up data of the watchdog thread. The watchdog interrupts steps that pass their deadline. In an executor
- * process it also answers the node's pings, and kills the process if one task blocks the main thread for too long, or
- * if the node stops pinging.
+ * process it also responds to the node's pings, and kills the process if one task blocks the main thread for too long,
+ * or if the node stops pinging.
  */
 
 export type WatchdogData = {
@@ -18,7 +18,7 @@ export type WatchdogData = {
   /** The sockets to the node, and how long a task may block the main thread. Null if this is no executor process. */
   readonly supervision: {
     readonly pingsFd: number;
-    readonly answersFd: number;
+    readonly responsesFd: number;
     readonly timeoutMs: number;
   } | null;
 };
@@ -34,9 +34,9 @@ export type LastWords = {
 };
 
 const TICK_MS = 50;
-/** How long to wait for the main thread to answer the debugger. It cannot while it is in native code. */
-const ANSWER_MS = 250;
-/** How much longer to wait for the stack trace of a thread that has answered. Attaching is slow on a busy machine. */
+/** How long to wait for the main thread to respond to the debugger. It cannot while it is in native code. */
+const RESPONSE_MS = 250;
+/** How much longer to wait for the stack trace of a thread that has responded. Attaching is slow on a busy machine. */
 const STACK_MS = 3000;
 /** The minimum time to wait for a ping, so a short executor timeout does not mistake a busy node for a dead one. */
 const MIN_SILENCE_MS = 2000;
@@ -45,7 +45,7 @@ const MAX_FRAMES = 30;
 const { memory, stacks, supervision } = workerData as WatchdogData;
 const board = new TaskBoard(memory);
 const pings = supervision && new Socket({ fd: supervision.pingsFd });
-const answers = supervision && new Socket({ fd: supervision.answersFd });
+const responses = supervision && new Socket({ fd: supervision.responsesFd });
 
 /** The running step, and how long user code and the runtime have worked in it. */
 let step = { number: 0, userMs: 0, runtimeMs: 0 };
@@ -58,8 +58,8 @@ let silentMs = 0;
 let isDebugging = false;
 /** True while the watchdog's debugger attaches to the main thread. That time is not charged to the running task. */
 let isAttaching = false;
-/** Whether the main thread has answered in the current debugger session. */
-let hasAnswered = false;
+/** Whether the main thread has responded in the current debugger session. */
+let hasResponded = false;
 let isEnding = false;
 
 /**
@@ -85,10 +85,10 @@ async function debug(onStack?: (stack: string, isLimited: boolean) => boolean): 
     }),
   );
   try {
-    const answered = session.post('Runtime.getIsolateId').then(() => {
-      hasAnswered = true;
+    const responded = session.post('Runtime.getIsolateId').then(() => {
+      hasResponded = true;
     });
-    await Promise.all([answered, session.post('Debugger.enable')]);
+    await Promise.all([responded, session.post('Debugger.enable')]);
     isAttaching = false;
     if (isPaused) {
       step = { ...step, userMs: 0, runtimeMs: 0 };
@@ -105,7 +105,7 @@ async function debug(onStack?: (stack: string, isLimited: boolean) => boolean): 
   } finally {
     session.disconnect();
     isDebugging = false;
-    hasAnswered = false;
+    hasResponded = false;
     isAttaching = false;
   }
 }
@@ -182,8 +182,8 @@ async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
     return false;
   });
   await Promise.race([
-    found.then(() => (stack === undefined ? sleep(ANSWER_MS) : undefined)),
-    sleepActive(ANSWER_MS).then(() => (hasAnswered ? sleepActive(STACK_MS) : undefined)),
+    found.then(() => (stack === undefined ? sleep(RESPONSE_MS) : undefined)),
+    sleepActive(RESPONSE_MS).then(() => (hasResponded ? sleepActive(STACK_MS) : undefined)),
   ]);
   isEnding = held.has(label);
   const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
@@ -198,7 +198,7 @@ function watchNode(elapsedMs: number, timeoutMs: number): void {
 }
 
 function end(words: LastWords): void {
-  answers?.write(`${JSON.stringify(words)}\n`, killProcess);
+  responses?.write(`${JSON.stringify(words)}\n`, killProcess);
 }
 
 /** Kills this process and all child processes that it has started. */
@@ -208,9 +208,9 @@ function killProcess(): void {
 
 pings?.on('data', () => {
   silentMs = 0;
-  answers?.write('\n');
+  responses?.write('\n');
 });
-for (const socket of [pings, answers]) socket?.on('close', killProcess).on('error', killProcess);
+for (const socket of [pings, responses]) socket?.on('close', killProcess).on('error', killProcess);
 
 for (;;) {
   const beganMs = monotonicMs();

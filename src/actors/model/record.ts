@@ -140,7 +140,7 @@ export function viewText(value: unknown, status: string, context: unknown, outpu
 }
 
 /** Builds the response to an event. Streams send the same for each step. */
-export function answerText(index: number, view: JsonText, emitted: JsonText): JsonText {
+export function responseText(index: number, view: JsonText, emitted: JsonText): JsonText {
   return jsonObject({ index }, view, { emitted });
 }
 

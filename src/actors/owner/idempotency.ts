@@ -162,7 +162,7 @@ export class Deduplicator {
   }
 }
 
-/** Marks the queued duplicates of an applied external event as answered. Their removal commits after its step. */
+/** Marks the queued duplicates of an applied external event as handled. Their removal commits after its step. */
 export function dropCopies(applied: Request): void {
   for (const copy of applied.copies ?? []) if (copy !== applied) copy.storedResult = 'expired';
 }
@@ -172,7 +172,7 @@ export function dropCopies(applied: Request): void {
  * @param row the actor's current row
  * @param index the commit index of the no-op write that was committed for this retry, to confirm ownership of the actor
  */
-export function answerRetry(request: Request, row: ActorRow | null, index: number): void {
+export function respondToRetry(request: Request, row: ActorRow | null, index: number): void {
   const { storedResult, idempotencyKey, reply } = request;
   if (storedResult === 'expired' || storedResult === null) {
     const text = 'the request has already had its response, and its outcome is no longer known';

@@ -285,7 +285,7 @@ export class Outbox {
     mailbox.timerDueMs = null;
   }
 
-  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store answers synchronously. */
+  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store responds synchronously. */
   #fill(): void {
     if (this.#isFilling) return;
     this.#isFilling = true;

@@ -17,7 +17,7 @@ export class TimerPoller {
   readonly #queue: JobQueue;
   /** The wall-clock time of the next scheduled poll, or Infinity if none is scheduled. */
   #plannedMs = Number.POSITIVE_INFINITY;
-  /** Only one poll runs at a time. Each answer plans another poll, so overlapping ones would pile up in a slow store. */
+  /** Only one poll runs at a time. Each result plans another poll, so overlapping ones would pile up in a slow store. */
   #isPolling = false;
   /** The reported actors that have no job for that report yet, each with the time of its poll. */
   readonly #due = new Map<string, number>();

@@ -108,11 +108,11 @@ export class ActorTracer {
  * has no OpenTelemetry SDK.
  * @param headers the HTTP request headers, or null for a direct call to an embedded node
  */
-export function traceRequest<Answer extends { readonly outcome: ClientOutcome }>(
+export function traceRequest<Result extends { readonly outcome: ClientOutcome }>(
   op: ActorOperation,
   headers: { readonly [name: string]: unknown } | null,
-  request: (op: ActorOperation) => Promise<Answer>,
-): Promise<Answer> {
+  request: (op: ActorOperation) => Promise<Result>,
+): Promise<Result> {
   const remote = parseTraceparent(headers?.traceparent);
   if (tracer() === undefined)
     return request(remote === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
@@ -126,9 +126,9 @@ export function traceRequest<Answer extends { readonly outcome: ClientOutcome }>
   const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind) as Span;
   span.setAttributes(buildAttributes(op.actor, op.id));
   const traceparent = formatTraceparent(span);
-  return request(traceparent === undefined ? op : { ...op, traceparent }).then((answer) => {
-    end(span, answer.outcome.type === 'error' ? answer.outcome.text : undefined);
-    return answer;
+  return request(traceparent === undefined ? op : { ...op, traceparent }).then((response) => {
+    end(span, response.outcome.type === 'error' ? response.outcome.text : undefined);
+    return response;
   });
 }
 

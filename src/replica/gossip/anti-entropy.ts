@@ -12,7 +12,7 @@ import { type Items, readItem } from './items.ts';
 
 /**
  * Anti-entropy with a Merkle tree: finds the items in which two nodes differ, without listing all items. One node sends
- * its root digest. If the peer's differs, the peer answers with the digests of sixteen subranges. Both descend into the
+ * its root digest. If the peer's differs, the peer responds with the digests of sixteen subranges. Both descend into the
  * ranges that differ, until a range is small enough to list its items. From that list, a node knows which items to send
  * and which to request.
  *
@@ -39,7 +39,7 @@ const MAX_CUT_ROUNDS = 16;
 export class Sync {
   /** This node's clock at the start. */
   readonly clock: VersionVector;
-  /** The peer's summary at the start; null until its first answer. */
+  /** The peer's summary at the start; null until its first response. */
   peer: Summary | null = null;
   /** The ranges that remain. The last one is the current one. */
   readonly #ranges: Prefix[] = [''];

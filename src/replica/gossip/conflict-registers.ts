@@ -100,11 +100,11 @@ export class ConflictRegisters {
 
   /** Applies a client's write or deletion to a last-writer-wins register. */
   put(name: string, entry: LwwEntry): LwwOutcome {
-    return extractAnswer(this.#stepEntry(name, { type: 'entry.put', entry }));
+    return extractOutcome(this.#stepEntry(name, { type: 'entry.put', entry }));
   }
 
   readEntry(name: string): LwwOutcome {
-    return extractAnswer(this.#stepEntry(name, { type: 'entry.read' }));
+    return extractOutcome(this.#stepEntry(name, { type: 'entry.read' }));
   }
 
   /** Merges a last-writer-wins entry received from a peer. Returns true if the register changed. */
@@ -129,7 +129,7 @@ export class ConflictRegisters {
   }
 
   readVersions(name: string): readonly Version[] {
-    const outcome = extractAnswer(this.#stepVersions(name, { type: 'versions.read' }));
+    const outcome = extractOutcome(this.#stepVersions(name, { type: 'versions.read' }));
     invariant(outcome.type === 'siblings', 'a read returns values', () => outcome);
     return outcome.values;
   }
@@ -149,7 +149,7 @@ export class ConflictRegisters {
   }
 
   #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
-    const outcome = extractAnswer(this.#stepVersions(name, event));
+    const outcome = extractOutcome(this.#stepVersions(name, event));
     invariant(outcome.type === 'versioned', 'a write returns its vector', () => outcome);
     return outcome.vc;
   }
@@ -213,10 +213,12 @@ export class ConflictRegisters {
 }
 
 type Effect = LwwEffect | SiblingsEffect;
-type Answer<E extends Effect> = Extract<E, { type: 'respond' }>;
+type RespondEffect<E extends Effect> = Extract<E, { type: 'respond' }>;
 
-function extractAnswer<E extends Effect>(effects: readonly E[]): Answer<E>['outcome'] {
-  const [response, ...more] = effects.filter((effect): effect is Answer<E> => effect.type === 'respond');
+function extractOutcome<E extends Effect>(effects: readonly E[]): RespondEffect<E>['outcome'] {
+  const [response, ...more] = effects.filter(
+    (effect): effect is RespondEffect<E> => effect.type === 'respond',
+  );
   invariant(
     response !== undefined && more.length === 0,
     'a register responds to every request once',

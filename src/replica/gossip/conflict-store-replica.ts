@@ -250,7 +250,7 @@ export class ConflictStoreReplica implements Replica {
     return this.#journal !== null && !this.isAlone;
   }
 
-  /** The number of nodes that share the size limit of a key. A single node that can get peers leaves room for one. */
+  /** The number of nodes that share the size limit of a key. A single node that can get peers counts as two. */
   get #nodes(): number {
     return this.isAlone ? 1 : Math.max(2, this.metadata.members.length);
   }

@@ -354,7 +354,7 @@ export class Gossip {
       this.#strangers.delete(from);
       return this.#peers.get(from) ?? this.#addPeer(from);
     }
-    // Answer only once, or two strangers would answer each other forever.
+    // Respond only once, or two strangers would respond to each other forever.
     if (this.#strangers.get(from)?.epoch === epoch) return null;
     this.#strangers.set(from, { epoch, heardMs: this.#host.nowMs() });
     this.#host.onStranger(from, metadata);

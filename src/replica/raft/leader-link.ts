@@ -36,8 +36,8 @@ export class LeaderLink {
   #sinceMs = 0;
   /** The time of the leader's most recent response. */
   #responseMs = 0;
-  /** For each request kind: when this node forwarded the latest request that the leader has answered. */
-  #answered = { read: NEVER, write: NEVER, admin: NEVER };
+  /** For each request kind: when this node forwarded the latest request to which the leader has responded. */
+  #completed = { read: NEVER, write: NEVER, admin: NEVER };
   /**
    * The large requests awaiting the leader's response, keyed by request number. This includes requests that have
    * already timed out on this node.
@@ -56,7 +56,7 @@ export class LeaderLink {
   }
 
   /**
-   * Records a response from the leader. The requests that it answers no longer count towards `maxForwardedBytes`, even
+   * Records a response from the leader. The requests that it completes no longer count towards `maxForwardedBytes`, even
    * if they have already timed out on this node.
    */
   takeResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
@@ -65,8 +65,8 @@ export class LeaderLink {
   }
 
   /** Records that the leader has responded to at least one request in this batch. */
-  noteAnswered({ kind, forwardedMs }: RequestContext): void {
-    if (forwardedMs !== null && forwardedMs > this.#answered[kind]) this.#answered[kind] = forwardedMs;
+  noteResponse({ kind, forwardedMs }: RequestContext): void {
+    if (forwardedMs !== null && forwardedMs > this.#completed[kind]) this.#completed[kind] = forwardedMs;
   }
 
   /**
@@ -80,12 +80,12 @@ export class LeaderLink {
     const { kind, forwardedMs } = context;
     const timeoutMs = this.#settings.retryMs * (largeBytes(context) > 0 ? 2 : 1);
     if (forwardedMs === null || forwardedMs + timeoutMs > nowMs) return false;
-    return this.#answeredLater({ kind, forwardedMs }) || this.#responseMs + timeoutMs <= nowMs;
+    return this.#hasLaterResponse({ kind, forwardedMs }) || this.#responseMs + timeoutMs <= nowMs;
   }
 
   /** Reports whether the leader has responded to a request of this kind forwarded at or after `forwardedMs`. */
-  #answeredLater({ kind, forwardedMs }: Pick<InFlight, 'kind' | 'forwardedMs'>): boolean {
-    return forwardedMs <= this.#answered[kind];
+  #hasLaterResponse({ kind, forwardedMs }: Pick<InFlight, 'kind' | 'forwardedMs'>): boolean {
+    return forwardedMs <= this.#completed[kind];
   }
 
   /**
@@ -99,7 +99,7 @@ export class LeaderLink {
     for (const [number, one] of this.#inFlight) {
       // Stop counting lost requests as in flight. A lost request that has timed out is never retried, so no response
       // would ever remove it from `#inFlight`.
-      const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#answeredLater(one);
+      const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#hasLaterResponse(one);
       if (isLost) this.#inFlight.delete(number);
       else sum += one.bytes;
     }

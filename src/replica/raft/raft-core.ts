@@ -149,7 +149,7 @@ export class Outlet {
   #snapshotSync = 0;
   /** The last successful `append.response` sent to the leader. */
   #sent: Acknowledgement | null = null;
-  /** A successful `append.response` that the leader needs before the disk sync completes; see `#answerNow`. */
+  /** A successful `append.response` that the leader needs before the disk sync completes; see `#sendUrgentResponse`. */
   #urgent: Acknowledgement | null = null;
 
   constructor(disk: Disk, host: PersistFirstHost<Released>) {
@@ -213,7 +213,7 @@ export class Outlet {
   /** Syncs the writes of the current batch of events to disk. Effects that depend on them run after the sync. */
   endTurn(): void {
     this.#queue.endTurn();
-    this.#answerNow();
+    this.#sendUrgentResponse();
   }
 
   /** Called when another component has detected a disk failure. From then on, no Raft effect is executed. */
@@ -278,8 +278,8 @@ export class Outlet {
   }
 
   /**
-   * Marks an `append.response` as urgent if it confirms reads, answers a heartbeat, or is the first in its term. Any
-   * other response only acknowledges new entries, and can wait for the disk sync.
+   * Marks an `append.response` as urgent if it confirms reads, acknowledges a heartbeat, or is the first in its term.
+   * Any other response only acknowledges new entries, and can wait for the disk sync.
    */
   #noteUrgent(effect: Acknowledgement): void {
     const isOfNewEntries = this.#logSync === this.#queue.nextSync;
@@ -295,7 +295,7 @@ export class Outlet {
    * If nothing has been acknowledged in this term yet, it sends a rejection, which still shows that this follower is
    * alive. Without it, the leader would step down whenever the first write takes longer than an election timeout.
    */
-  #answerNow(): void {
+  #sendUrgentResponse(): void {
     const urgent = this.#urgent;
     const sent = this.#sent;
     this.#urgent = null;

@@ -110,7 +110,7 @@ export class RaftReplica {
     this.#input = raftInput(id, options.joins === true ? [] : voters, options);
     this.#ports = ports;
     this.#streams = streams;
-    // A joining node may replace an earlier node with the same name, which may have answered clients.
+    // A joining node may replace an earlier node with the same name, which may have responded to clients.
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Only `ryw-kv` needs sessions. A `lin-kv` reply contains no log index, so there is nothing to remember.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
@@ -295,7 +295,7 @@ export class RaftReplica {
     if (this.#core.isClear && this.#queue.isIdle) this.#finishDraining();
   }
 
-  /** Calls back when the node has answered every request that it can answer without further messages. */
+  /** Calls back when the node has responded to every request that can finish without further messages. */
   drain(completed: () => void): void {
     this.#onDrained = completed;
     this.#core.openTurn();
@@ -507,7 +507,7 @@ export class RaftReplica {
     emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
   }
 
-  /** Answers the entries that the queue has applied, and counts their cost towards the next checkpoint. */
+  /** Responds to the entries that the queue has applied, and counts their cost towards the next checkpoint. */
   #reportApplied(cost: number): void {
     const { entries, results, watchCost } = this.#state.takeApplied();
     this.#extraCost += cost - watchCost - entries.length;

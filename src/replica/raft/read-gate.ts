@@ -4,7 +4,7 @@ import { isMember } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
-/** Why a node may not answer reads from its own state. */
+/** Why a node may not serve reads from its own state. */
 export type ReadObstacle =
   /** It was removed, or is not added yet. */
   | 'notMember'
@@ -25,7 +25,7 @@ export const READ_REFUSALS = {
 type Position = { readonly term: number; readonly commitIndex: number };
 
 /**
- * Decides whether a node may answer reads without asking the leader. A session's token alone does not decide that: a
+ * Decides whether a node may serve reads without asking the leader. A session's token alone does not decide that: a
  * new session has the token 0, which an empty node has applied, too.
  *
  * The gate opens when the node has caught up with a leader once. It stays open during elections and partitions.

@@ -272,7 +272,7 @@ export class Requests {
       const from = next;
       while (next < outcomes.length && (outcomes[next] as ForwardedOutcome).number < end) next += 1;
       if (from === next) return null;
-      this.#link.noteAnswered(context);
+      this.#link.noteResponse(context);
       const own = next - from === outcomes.length ? outcomes : outcomes.slice(from, next);
       return { type: 'outcomes.received', outcomes: own, servedBy };
     });

@@ -17,7 +17,7 @@ export type Test = {
 
 /** The replacements for calls of the user's functions. */
 export type Questions = {
-  /** Returns the answer of a predicate. */
+  /** Returns the result of a predicate. */
   ask(predicate: UserFunction, params: unknown): boolean;
   /** Returns a placeholder for the result. */
   compute(params: UserFunction): Slot;

@@ -16,13 +16,13 @@ export type Plan = {
 
 /**
  * A node in the decision tree for selecting transitions: a predicate to call, or the result. Branches are added when
- * their answer occurs for the first time.
+ * their result occurs for the first time.
  */
 export type Choice = {
   readonly configuration: Configuration;
   /** The type of the event; null for eventless transitions. */
   readonly type: string | null;
-  readonly answers: readonly boolean[];
+  readonly results: readonly boolean[];
   readonly test: Test | null;
   /** The selected microstep; null when there is none, or `test` must be called first. */
   readonly plan: Plan | null;
@@ -110,17 +110,17 @@ export class Plans {
     return configuration.eventless;
   }
 
-  /** Adds the branch for an answer that has occurred for the first time. */
-  follow(choice: Choice, answer: boolean): Choice {
-    const next = this.#learn(choice.configuration, choice.type, [...choice.answers, answer]);
-    if (answer) choice.yes = next;
+  /** Adds the branch for a result that has occurred for the first time. */
+  follow(choice: Choice, result: boolean): Choice {
+    const next = this.#learn(choice.configuration, choice.type, [...choice.results, result]);
+    if (result) choice.yes = next;
     else choice.no = next;
     return next;
   }
 
   /** The error that XState throws when the predicate of a choice throws `error`. */
-  errorOf({ configuration, type, answers }: Choice, error: unknown): unknown {
-    return configuration.copy.errorOf(configuration.copySnapshot, type, answers, error);
+  errorOf({ configuration, type, results }: Choice, error: unknown): unknown {
+    return configuration.copy.errorOf(configuration.copySnapshot, type, results, error);
   }
 
   /** The error that XState throws when the machine exceeds the limit of microsteps. */
@@ -128,13 +128,13 @@ export class Plans {
     return copy.limitError(copySnapshot, limit);
   }
 
-  #learn(configuration: Configuration, type: string | null, answers: readonly boolean[]): Choice {
+  #learn(configuration: Configuration, type: string | null, results: readonly boolean[]): Choice {
     this.#grow();
     const { copy, copySnapshot } = configuration;
-    const { test, transitions } = copy.select(copySnapshot, type, answers);
+    const { test, transitions } = copy.select(copySnapshot, type, results);
     const isTaken = transitions !== null && transitions.length > 0;
     const plan = isTaken ? this.#plan(configuration, transitions) : null;
-    return { configuration, type, answers, test, plan, yes: null, no: null };
+    return { configuration, type, results, test, plan, yes: null, no: null };
   }
 
   #plan(configuration: Configuration, transitions: Parameters<RecordingCopy['take']>[1]): Plan {

@@ -81,7 +81,7 @@ function tellingOutput(tell: (event: EventObject) => Slot): (args: ActionArgs) =
   return ({ event }) => tell(event);
 }
 
-/** The transitions that XState selected, or the predicate whose answer it needs first. */
+/** The transitions that XState selected, or the predicate whose result it needs first. */
 type Selection =
   | { readonly test: Test; readonly transitions: null }
   | { readonly test: null; readonly transitions: readonly Transition[] };
@@ -97,7 +97,7 @@ const ANY_EVENT: EventObject = { type: '' };
 const ONLY_EVENTLESS: EventObject = { type: 'xstate.init' };
 
 /**
- * A copy of a machine that calls no function of the user. Its guards return given answers, and its actions and
+ * A copy of a machine that calls no function of the user. Its guards return given results, and its actions and
  * outputs are only recorded. So the accelerator can find out what XState would do in any case, without side effects.
  * All its knowledge of how statecharts step comes from here.
  */
@@ -106,7 +106,7 @@ export class RecordingCopy {
   readonly #nodes: readonly StateNode[];
   readonly #numbers = new Map<Transition, number>();
   readonly #scope: AnyActorScope;
-  /** The answers of the predicates in the order of the calls, and the error that the next one throws. */
+  /** The results of the predicates in the order of the calls, and the error that the next one throws. */
   #script: readonly boolean[] = [];
   #failure: { readonly error: unknown } | null = null;
   #asked = 0;
@@ -152,11 +152,11 @@ export class RecordingCopy {
    * The transitions that XState selects.
    *
    * @param type the type of the event; null for the eventless transitions
-   * @param answers the known answers of the predicates
+   * @param results the known results of the predicates
    * @throws the errors of XState
    */
-  select(snapshot: Snapshot, type: string | null, answers: readonly boolean[]): Selection {
-    this.#begin(answers, null, ONLY_EVENTLESS);
+  select(snapshot: Snapshot, type: string | null, results: readonly boolean[]): Selection {
+    this.#begin(results, null, ONLY_EVENTLESS);
     try {
       return { test: null, transitions: this.#selected(snapshot, type) };
     } catch (error) {
@@ -165,9 +165,9 @@ export class RecordingCopy {
     }
   }
 
-  /** The error that XState throws when the next predicate after these answers throws `error`. */
-  errorOf(snapshot: Snapshot, type: string | null, answers: readonly boolean[], error: unknown): unknown {
-    this.#begin(answers, { error }, ONLY_EVENTLESS);
+  /** The error that XState throws when the next predicate after these results throws `error`. */
+  errorOf(snapshot: Snapshot, type: string | null, results: readonly boolean[], error: unknown): unknown {
+    this.#begin(results, { error }, ONLY_EVENTLESS);
     try {
       this.#selected(snapshot, type);
     } catch (thrown) {
@@ -245,18 +245,18 @@ export class RecordingCopy {
   }
 
   readonly #questions: Questions = {
-    ask: (predicate, params) => this.#answer(predicate, params, false),
+    ask: (predicate, params) => this.#evaluate(predicate, params, false),
     compute: (params) => {
-      this.#answer(params, undefined, true);
+      this.#evaluate(params, undefined, true);
       this.#computed += 1;
       return new Slot(this.#computed - 1);
     },
   };
 
-  #answer(call: UserFunction, params: unknown, computes: boolean): boolean {
-    const answer = this.#script[this.#asked];
+  #evaluate(call: UserFunction, params: unknown, computes: boolean): boolean {
+    const result = this.#script[this.#asked];
     this.#asked += 1;
-    if (answer !== undefined) return answer;
+    if (result !== undefined) return result;
     if (this.#failure !== null) throw this.#failure.error;
     const pure = (call as { pureGuard?: UserFunction }).pureGuard ?? null;
     this.#question = { call, params, computes, pure };

@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { ERROR } from '../../../machines/operations.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 
 /** An error with a gRPC status code. */
 export class RpcError extends Error {
@@ -41,7 +41,7 @@ export function etcdError(name: keyof typeof ERRORS): RpcError {
 }
 
 /** Converts the outcome of a failed operation. */
-export function toRpcError(outcome: Answer['outcome']): RpcError {
+export function toRpcError(outcome: StoreResponse['outcome']): RpcError {
   if (outcome.type !== 'error') return new RpcError(status.INTERNAL, `unexpected outcome ${outcome.type}`);
   const { reason, code, text } = outcome;
   if (reason === 'tooLarge' || reason === 'noRoomToDelete')
@@ -80,7 +80,7 @@ export const UNSERVED = [
     service: 'etcdserverpb.Maintenance',
     methods: ['Hash', 'HashKV'],
     path: 'maintenance/hash',
-    instead: 'the automatic audit, in which the members compare hashes of their states',
+    instead: 'the automatic scrub, in which the members compare hashes of their states',
   },
   {
     service: 'etcdserverpb.Maintenance',

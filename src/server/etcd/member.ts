@@ -39,11 +39,11 @@ export class Member {
   readonly #clusterId: bigint;
   readonly #memberId: bigint;
   /**
-   * The highest index that this port has answered. A follower learns an outcome from the leader before it has applied
-   * the entry, whereas a member of etcd has always applied what it has answered.
+   * The highest index in a response of this port. A follower learns an outcome from the leader before it has applied
+   * the entry, whereas a member of etcd has always applied what it has acknowledged.
    */
-  #answeredIndex = 0;
-  #answeredRevision = 0;
+  #reportedIndex = 0;
+  #reportedRevision = 0;
   /** The linearizable reads of a turn share one request to the leader. */
   #barrier: Promise<unknown> | null = null;
   /** The renewals that have arrived in this turn, from all streams. */
@@ -56,8 +56,8 @@ export class Member {
   }
 
   /** Builds the header of a response. */
-  header(revision = Math.max(this.#answeredRevision, this.node.keys.revision)) {
-    this.#answeredRevision = Math.max(this.#answeredRevision, revision);
+  header(revision = Math.max(this.#reportedRevision, this.node.keys.revision)) {
+    this.#reportedRevision = Math.max(this.#reportedRevision, revision);
     return {
       clusterId: this.#clusterId,
       memberId: this.#memberId,
@@ -68,9 +68,9 @@ export class Member {
 
   /** Waits until the node's own state may be read. A serializable read needs no leader. */
   awaitReadable(isSerializable: boolean): Promise<unknown> {
-    if (isSerializable) return awaitReadable(this.node, this.#answeredIndex);
+    if (isSerializable) return awaitReadable(this.node, this.#reportedIndex);
     this.#barrier ??= yieldToEventLoop().then(() => {
-      // A read that arrives from now on may follow a write that the leader's answer does not cover.
+      // A read that arrives from now on may follow a write that the leader's response does not cover.
       this.#barrier = null;
       return awaitReadable(this.node, null);
     });
@@ -83,7 +83,7 @@ export class Member {
     bytes = 0,
   ): Promise<{ readonly outcome: Success<Op>; readonly index: number }> {
     const { outcome, index } = await this.node.request(op, bytes + ENVELOPE_BYTES);
-    this.#answeredIndex = Math.max(this.#answeredIndex, index ?? 0);
+    this.#reportedIndex = Math.max(this.#reportedIndex, index ?? 0);
     if (outcome.type !== 'error' && index !== null) return { outcome: outcome as Success<Op>, index };
     const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
     throw isRefused && this.node.status().leader === null ? etcdError('noLeader') : toRpcError(outcome);

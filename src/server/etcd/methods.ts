@@ -164,7 +164,7 @@ async function revoke(member: Member, { ID }: pb.LeaseRevokeRequest) {
   return { header: member.header(outcome.revision) };
 }
 
-/** Renews leases concurrently, and answers in the order of the requests. */
+/** Renews leases concurrently, and responds in the order of the requests. */
 async function keepAlive(
   member: Member,
   requests: AsyncIterable<pb.LeaseKeepAliveRequest>,
@@ -172,7 +172,7 @@ async function keepAlive(
 ) {
   let open = 0;
   let latest: Promise<void> | undefined;
-  const answer = async (id: bigint, earlier: typeof latest) => {
+  const renewInOrder = async (id: bigint, earlier: typeof latest) => {
     try {
       const ttlMs = await (id === 0n ? 0 : member.renew(String(id)));
       await earlier;
@@ -184,7 +184,7 @@ async function keepAlive(
   };
   for await (const { ID } of requests) {
     open += 1;
-    latest = answer(ID, latest);
+    latest = renewInOrder(ID, latest);
     if (open === MAX_RENEWALS) await latest;
   }
   await latest;

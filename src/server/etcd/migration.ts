@@ -35,7 +35,7 @@ const CONCURRENT_CALLS = 64;
 const TIMEOUT_MS = 120_000;
 /** An error names at most so many keys. */
 const NAMED_KEYS = 100;
-/** Leaves room for further revisions in a double. */
+/** Low enough that further revisions still fit in a double. */
 const MAX_REVISION = 2 ** 52;
 
 type KeyRecord = Extract<BackupRecord, { key: unknown }>;

@@ -10,8 +10,8 @@ import type { ResponseStream } from './stream.ts';
 
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = pb.HealthCheckResponse_ServingStatus;
 
-type ProbeAnswer = { readonly code: 200 | 503; readonly type: string; readonly text: string };
-type Probe = (member: Member, query: URLSearchParams) => Promise<ProbeAnswer>;
+type ProbeResponse = { readonly code: 200 | 503; readonly type: string; readonly text: string };
+type Probe = (member: Member, query: URLSearchParams) => Promise<ProbeResponse>;
 
 export const PROBES: ReadonlyMap<string, Probe> = new Map<string, Probe>([
   ['/health', probeHealth],
@@ -19,7 +19,7 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map<string, Probe>([
   ['/readyz', async (member) => formatCheck(await attemptRead(member))],
 ]);
 
-async function probeHealth(member: Member, query: URLSearchParams): Promise<ProbeAnswer> {
+async function probeHealth(member: Member, query: URLSearchParams): Promise<ProbeResponse> {
   const { node } = member;
   let reason = node.status().failure;
   if (node.isFull && !query.getAll('exclude').includes('NOSPACE')) reason ??= 'ALARM NOSPACE';
@@ -38,7 +38,7 @@ async function attemptRead(member: Member): Promise<string | null> {
   );
 }
 
-function formatCheck(problem: string | null): ProbeAnswer {
+function formatCheck(problem: string | null): ProbeResponse {
   return {
     code: problem === null ? 200 : 503,
     type: 'text/plain; charset=utf-8',

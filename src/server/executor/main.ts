@@ -46,7 +46,7 @@ let isFinishing = false;
 
 // Hide `process.send`, or libraries would assume that their own parent process is listening, and use it.
 Reflect.deleteProperty(process, 'send');
-// Stop user code from closing the IPC channel. The executor would get no more steps, yet still answer pings.
+// Stop user code from closing the IPC channel. The executor would get no more steps, yet still respond to pings.
 process.disconnect = ignore;
 // A service manager may signal all processes. The user's handlers must run only after the node has drained this one.
 interceptSignal('SIGTERM', delayMessages);
@@ -55,7 +55,7 @@ interceptSignal('SIGINT', delayMessages);
 process.on('SIGHUP', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
-startWatchdog({ pingsFd: PINGS_FD, answersFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
+startWatchdog({ pingsFd: PINGS_FD, responsesFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
 await loadMachines(settings.files)
   .then((machines) => serve(new ActorTypes(machines), machines[0]?.onError as OnError | undefined))
   .catch((error) => {

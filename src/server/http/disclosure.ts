@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../../actors/actor-service.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
-import { answerText, nameOf, viewText } from '../../actors/model/record.ts';
+import { nameOf, responseText, viewText } from '../../actors/model/record.ts';
 import type { ProgressEvent } from '../../actors/owner/ports.ts';
 import { HttpError } from '../../wire/http-error.ts';
 import { formatSnapshot, parseHead } from './actor-responses.ts';
@@ -140,15 +140,15 @@ export async function showOutcome(
     isPresent,
   }: { readonly view: JsonText; readonly emitted: JsonText; readonly isPresent?: true },
 ): Promise<{ readonly body: string; readonly cursor?: string | undefined }> {
-  const answerWith = (shown: JsonText) => ({ text: answerText(index, shown, emitted), view: shown });
-  if (read.isUnconditional) return { body: read.format(answerWith(view), null) };
+  const responseWith = (shown: JsonText) => ({ text: responseText(index, shown, emitted), view: shown });
+  if (read.isUnconditional) return { body: read.format(responseWith(view), null) };
   try {
-    const body = await read.show(answerWith(view));
+    const body = await read.show(responseWith(view));
     return { body, cursor: (await read.openCursors())?.issue(index) };
   } catch (error) {
     if (!(error instanceof HttpError)) throw error;
     return {
-      body: read.format(answerWith(isPresent ? viewText(null, 'active', null) : view), OUTCOME_ONLY),
+      body: read.format(responseWith(isPresent ? viewText(null, 'active', null) : view), OUTCOME_ONLY),
     };
   }
 }
@@ -334,7 +334,7 @@ async function findUnseen({ caller, type, id }: Permission, after: number): Prom
     // Send the deletion itself to a returning client: it reveals no data, and the client must learn of it.
     first: after === 0 ? deleted + 1 : deleted,
     last: written,
-    present: answerText(written, view, '[]'),
+    present: responseText(written, view, '[]'),
     history: written > after ? await checkHistory() : null,
   };
 }

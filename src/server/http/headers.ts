@@ -10,7 +10,7 @@ import { isLeaseId } from '../../wire/key-shapes.ts';
 /** The maximum lengths of a key and of an actor id, in UTF-8 bytes. Longer ones get 400. */
 export const KEY_LIMIT_BYTES = 8192;
 const ID_LIMIT_BYTES = 1024;
-/** The default of Node.js, plus room for the two percent-encoded keys in the URL of a list. */
+/** The default of Node.js, plus space for the two percent-encoded keys in the URL of a list. */
 export const HEADER_LIMIT_BYTES = 16 * 1024 + 2 * 3 * KEY_LIMIT_BYTES;
 
 const IDEMPOTENCY_KEY_LIMIT = 255;

@@ -15,7 +15,7 @@ type Calls = {
   running: number;
   started: number;
   readonly waiting: (() => void)[];
-  /** The actions for which the hook has answered 401. The credentials of a request cannot improve. */
+  /** The actions for which the hook has returned 401. The credentials of a request cannot improve. */
   readonly refused: Map<AccessAction, HookResult>;
   user: string | undefined;
 };

@@ -1,4 +1,4 @@
-/** The limits of the HTTP port. The etcd port has the same, and answers with etcd's errors. */
+/** The limits of the HTTP port. The etcd port has the same, and responds with etcd's errors. */
 export type Limits = {
   /** The maximum size of a request body. Larger requests get 413. */
   readonly bodyBytes: number;

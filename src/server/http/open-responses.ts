@@ -21,7 +21,7 @@ export class OpenResponses {
   count = 0;
   readonly #connections = new WeakMap<Socket, ServerResponse[]>();
   readonly #unread: UnreadBudget;
-  /** Connections that carry a stream. A request pipelined behind a stream would never be answered. */
+  /** Connections that carry a stream. A request pipelined behind a stream would never get a response. */
   readonly #streaming = new WeakSet<Socket>();
   /** How many of the open requests are streams or long polls. */
   streams = 0;

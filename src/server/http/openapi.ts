@@ -64,7 +64,7 @@ export function buildDocument(
 
 /** @param indexes the names that `where.NAME` stands for */
 function describeOperation(path: string, operation: Operation, indexes: readonly string[]): object {
-  const { id, summary, query = [], headers = [], body, answer, status = 200, media } = operation;
+  const { id, summary, query = [], headers = [], body, response, status = 200, media } = operation;
   const json = (schema: Schema) => ({ 'application/json': { schema } });
   const text = { type: 'string' };
   return {
@@ -88,7 +88,7 @@ function describeOperation(path: string, operation: Operation, indexes: readonly
     responses: {
       [status]: {
         description: 'Success',
-        content: { ...(answer && json(answer)), ...(media && { [media]: { schema: text } }) },
+        content: { ...(response && json(response)), ...(media && { [media]: { schema: text } }) },
       },
       default: {
         description: '`applied` says whether the request may have happened',

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Subject } from 'rxjs';
 import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey } from '../../../machines/operations.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../../wire/http-error.ts';
 import type { EventSink } from './change-streams.ts';
 import { type Cursor, parseCursor, parseEtags } from './headers.ts';
@@ -124,7 +124,7 @@ export function beginEvents(
 /**
  * Converts the result of a failed store operation to an `HttpError`. Any other result is treated as an internal error.
  */
-export function failure(outcome: Answer['outcome']): HttpError {
+export function failure(outcome: StoreResponse['outcome']): HttpError {
   return operationFailed(
     outcome.type === 'error' ? outcome : { code: ERROR.crash, text: `unexpected outcome ${outcome.type}` },
   );

@@ -182,7 +182,7 @@ export type Operation = {
   readonly headers?: readonly (keyof typeof HEADERS)[];
   readonly body?: Schema;
   /** The schema of a successful JSON response. `status` is its HTTP status, 200 by default. */
-  readonly answer?: Schema;
+  readonly response?: Schema;
   readonly status?: number;
   /** The media type of a successful response that is not JSON, such as an event stream. */
   readonly media?: string;
@@ -197,7 +197,7 @@ function describeRepair(name: Repair): Operation {
     suffix: `/${name}`,
     headers: CHANGE,
     body: fields({}, name === 'replace' ? REPLACEMENT : payload && { [payload.field]: TEXT }),
-    answer: name === 'discard' ? WRITTEN : named('Step'),
+    response: name === 'discard' ? WRITTEN : named('Step'),
   };
 }
 
@@ -211,14 +211,14 @@ export const OPERATIONS: Operations = {
       summary: 'Reads an actor, waits for a state, or streams its snapshots',
       query: QUERIES.actor,
       headers: READ,
-      answer: named('Snapshot'),
+      response: named('Snapshot'),
       media: EVENTS,
     },
     {
       id: 'exportActor',
       summary: "An actor as XState's persisted snapshot, with its timers",
       suffix: '/export',
-      answer: fields({ snapshot: OBJECT, timers: TIMERS }),
+      response: fields({ snapshot: OBJECT, timers: TIMERS }),
     },
     {
       id: 'getHistory',
@@ -226,7 +226,7 @@ export const OPERATIONS: Operations = {
       suffix: '/history',
       query: QUERIES.history,
       headers: READ,
-      answer: pageOf(
+      response: pageOf(
         fields(
           { ...VIEW, emitted: EMITTED },
           {
@@ -248,7 +248,7 @@ export const OPERATIONS: Operations = {
       summary: 'Sends an event',
       headers: CHANGE,
       body: named('Event'),
-      answer: named('Step'),
+      response: named('Step'),
     },
     ...REPAIR_NAMES.map(describeRepair),
   ],
@@ -258,12 +258,12 @@ export const OPERATIONS: Operations = {
       summary: "Creates an actor from an input, or from XState's persisted snapshot",
       headers: CHANGE,
       body: fields({}, { input: ANY, ...IMPORT_FIELDS }),
-      answer: named('Step'),
+      response: named('Step'),
       status: 201,
     },
   ],
   'DELETE /actors/:type/*': [
-    { id: 'deleteActor', summary: 'Deletes an actor', headers: CHANGE, answer: WRITTEN },
+    { id: 'deleteActor', summary: 'Deletes an actor', headers: CHANGE, response: WRITTEN },
   ],
   'GET /actors/:type': [
     {
@@ -271,7 +271,7 @@ export const OPERATIONS: Operations = {
       summary: 'Lists or counts actors',
       query: QUERIES.list,
       headers: READ,
-      answer: {
+      response: {
         anyOf: [
           pageOf(fields({ id: TEXT, index: INDEX, ...SUMMARY, fields: OBJECT }, { retrying: FLAG }), TEXT),
           fields({
@@ -290,7 +290,7 @@ export const OPERATIONS: Operations = {
       query: QUERIES.bulk,
       headers: ['Idempotency-Key'],
       body: fields({ action: { enum: [...REPAIR_NAMES, 'delete'] } }, REPLACEMENT),
-      answer: fields(
+      response: fields(
         {
           changed: INDEX,
           refused: listOf(fields({ id: TEXT, text: TEXT })),
@@ -301,7 +301,7 @@ export const OPERATIONS: Operations = {
       ),
     },
   ],
-  'GET /actors': [{ id: 'listTypes', summary: 'Lists the actor types', answer: fields({ types: NAMES }) }],
+  'GET /actors': [{ id: 'listTypes', summary: 'Lists the actor types', response: fields({ types: NAMES }) }],
   'POST /actors': [
     {
       id: 'watchActors',
@@ -317,20 +317,22 @@ export const OPERATIONS: Operations = {
       id: 'listOutbox',
       summary: 'The events between actors that are not delivered yet, for `actorum actors check-upgrade`',
       query: QUERIES.outbox,
-      answer: pageOf(OBJECT, TEXT),
+      response: pageOf(OBJECT, TEXT),
     },
   ],
   'GET /charts': [
     {
       id: 'listCharts',
       summary: 'The charts of the types, and the modules that export them',
-      answer: fields({
+      response: fields({
         items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT, indexes: NAMES })),
         files: NAMES,
       }),
     },
   ],
-  'GET /charts/:type': [{ id: 'getChart', summary: 'The states and transitions of a type', answer: OBJECT }],
+  'GET /charts/:type': [
+    { id: 'getChart', summary: 'The states and transitions of a type', response: OBJECT },
+  ],
   'GET /': [{ id: 'openConsole', summary: 'Redirects to the console', status: 302 }],
   'GET /ui': [{ id: 'findConsole', summary: 'Redirects to the console', status: 302 }],
   'GET /ui/': [{ id: 'getConsole', summary: 'The console', media: 'text/html' }],
@@ -339,7 +341,7 @@ export const OPERATIONS: Operations = {
       id: 'batch',
       summary: 'Runs a batch of key and actor requests',
       body: listOf(fields({ method: TEXT, path: TEXT }, { headers: OBJECT, body: TEXT })),
-      answer: listOf(fields({ status: INDEX, headers: OBJECT, body: ANY })),
+      response: listOf(fields({ status: INDEX, headers: OBJECT, body: ANY })),
     },
   ],
   'GET /kv/*': [
@@ -348,21 +350,28 @@ export const OPERATIONS: Operations = {
       summary: 'Reads a key, or streams its changes',
       query: QUERIES.key,
       headers: READ,
-      answer: ANY,
+      response: ANY,
       media: EVENTS,
     },
   ],
   'PUT /kv/*': [
-    { id: 'putKey', summary: 'Writes a key', query: ['lease'], headers: CHANGE, body: ANY, answer: WRITTEN },
+    {
+      id: 'putKey',
+      summary: 'Writes a key',
+      query: ['lease'],
+      headers: CHANGE,
+      body: ANY,
+      response: WRITTEN,
+    },
   ],
-  'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers: CHANGE, answer: WRITTEN }],
+  'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers: CHANGE, response: WRITTEN }],
   'DELETE /kv': [
     {
       id: 'deletePrefix',
       summary: 'Atomically deletes all keys with a prefix',
       query: ['prefix'],
       headers: ['Idempotency-Key'],
-      answer: fields({ deleted: INDEX, index: INDEX }),
+      response: fields({ deleted: INDEX, index: INDEX }),
     },
   ],
   'POST /txn': [
@@ -378,7 +387,7 @@ export const OPERATIONS: Operations = {
           failure: STEPS,
         },
       ),
-      answer: fields({
+      response: fields({
         succeeded: FLAG,
         results: listOf(
           fields({}, { items: listOf(fields({ key: TEXT, ...KEY_STATE })), count: INDEX, deleted: INDEX }),
@@ -393,7 +402,7 @@ export const OPERATIONS: Operations = {
       summary: 'Grants a lease',
       headers: ['Idempotency-Key'],
       body: fields({ ttlMs: INDEX }),
-      answer: fields(LEASE),
+      response: fields(LEASE),
     },
   ],
   'GET /leases/:id': [
@@ -401,16 +410,16 @@ export const OPERATIONS: Operations = {
       id: 'getLease',
       summary: 'The remaining time of a lease, and a page of its keys',
       query: QUERIES.lease,
-      answer: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES, next: orNull(TEXT) }),
+      response: fields({ ...LEASE, remainingMs: INDEX, keys: NAMES, next: orNull(TEXT) }),
     },
   ],
-  'POST /leases/:id/renew': [{ id: 'renewLease', summary: 'Renews a lease', answer: fields(LEASE) }],
+  'POST /leases/:id/renew': [{ id: 'renewLease', summary: 'Renews a lease', response: fields(LEASE) }],
   'DELETE /leases/:id': [
     {
       id: 'revokeLease',
       summary: 'Revokes a lease and deletes its keys',
       headers: ['Idempotency-Key'],
-      answer: WRITTEN,
+      response: WRITTEN,
     },
   ],
   'GET /kv': [
@@ -419,7 +428,7 @@ export const OPERATIONS: Operations = {
       summary: 'Lists keys, or streams their changes',
       query: QUERIES.keys,
       headers: READ,
-      answer: pageOf(fields({ key: TEXT, value: ANY, index: INDEX }), TEXT),
+      response: pageOf(fields({ key: TEXT, value: ANY, index: INDEX }), TEXT),
       media: EVENTS,
     },
   ],
@@ -427,7 +436,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'getRegister',
       summary: 'The chart of a key, its state and its versions',
-      answer: fields(
+      response: fields(
         {
           chart: TEXT,
           state: TEXT,
@@ -437,19 +446,19 @@ export const OPERATIONS: Operations = {
       ),
     },
   ],
-  'GET /health': [{ id: 'getHealth', summary: 'Whether the node is healthy', answer: OBJECT }],
-  'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', answer: OBJECT }],
+  'GET /health': [{ id: 'getHealth', summary: 'Whether the node is healthy', response: OBJECT }],
+  'GET /ready': [{ id: 'getReady', summary: 'Whether the node can serve requests', response: OBJECT }],
   'GET /status': [
-    { id: 'getStatus', summary: 'The health of all members, and what needs attention', answer: OBJECT },
+    { id: 'getStatus', summary: 'The health of all members, and what needs attention', response: OBJECT },
   ],
   'GET /metrics': [{ id: 'getMetrics', summary: 'Metrics for Prometheus', media: 'text/plain' }],
-  'GET /openapi.json': [{ id: 'getOpenApi', summary: 'This document', answer: OBJECT }],
+  'GET /openapi.json': [{ id: 'getOpenApi', summary: 'This document', response: OBJECT }],
   'GET /members': [
     {
       id: 'getMembers',
       summary: 'The members of the cluster',
       query: ['local', 'progress'],
-      answer: fields({}, { leader: orNull(TEXT), voters: NAMES, learners: NAMES, index: INDEX }),
+      response: fields({}, { leader: orNull(TEXT), voters: NAMES, learners: NAMES, index: INDEX }),
     },
   ],
   'POST /members': [
@@ -457,42 +466,42 @@ export const OPERATIONS: Operations = {
       id: 'changeMembers',
       summary: 'Performs one step of a membership change',
       body: fields({}, { add: NAMES, learners: NAMES, remove: NAMES, if_index: INDEX }),
-      answer: OBJECT,
+      response: OBJECT,
     },
   ],
   'POST /init': [
     {
       id: 'init',
       summary: 'Bootstraps a cluster started with `--manual-init`',
-      answer: fields({ bootstrapped: FLAG }),
+      response: fields({ bootstrapped: FLAG }),
     },
   ],
   'POST /compact': [
     {
       id: 'compact',
       summary: 'Compacts the key history, and defragments the database file of this node',
-      answer: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
+      response: fields({ beforeBytes: INDEX, afterBytes: INDEX }),
     },
   ],
   'GET /peers': [
     {
       id: 'getPeers',
       summary: 'Cluster information for a joining node',
-      answer: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
+      response: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
     },
   ],
-  'GET /leader': [{ id: 'getLeader', summary: 'The leader', answer: fields({ leader: orNull(TEXT) }) }],
+  'GET /leader': [{ id: 'getLeader', summary: 'The leader', response: fields({ leader: orNull(TEXT) }) }],
   'POST /leader': [
     {
       id: 'transferLeadership',
       summary: 'Makes a node the leader',
       body: fields({ to: TEXT }),
-      answer: OBJECT,
+      response: OBJECT,
     },
   ],
   'GET /backup': [{ id: 'backup', summary: 'A consistent snapshot of all data', media: 'application/jsonl' }],
   'POST /restore': [
-    { id: 'restore', summary: 'A part of a restore, for `actorum restore`', body: OBJECT, answer: OBJECT },
+    { id: 'restore', summary: 'A part of a restore, for `actorum restore`', body: OBJECT, response: OBJECT },
   ],
   'GET /trace': [{ id: 'trace', summary: 'Streams a live trace of the node', media: 'application/jsonl' }],
 };
@@ -522,19 +531,19 @@ export function conflictOperations(mode: Mode): Operations {
   const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
   const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
   return {
-    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key from the local replica', answer: read }],
-    'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, answer: fields(written) }],
-    'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, answer: fields(deleted) }],
+    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key from the local replica', response: read }],
+    'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, response: fields(written) }],
+    'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, response: fields(deleted) }],
     'GET /kv': [
-      { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, answer: page },
+      { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, response: page },
     ],
-    'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', answer: members }],
+    'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', response: members }],
     'POST /members': [
       {
         id: 'changeMembers',
         summary: 'Adds and removes nodes',
         body: fields({}, { add: NAMES, remove: NAMES }),
-        answer: members,
+        response: members,
       },
     ],
   };

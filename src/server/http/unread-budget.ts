@@ -18,7 +18,7 @@ export class UnreadBudget {
     this.#limits = limits;
   }
 
-  /** Counts further bytes of a response as unread. Makes room for them by disconnecting the slowest clients. */
+  /** Counts further bytes of a response as unread. Frees space for them by disconnecting the slowest clients. */
   hold(response: object, bytes: number, disconnect: () => void): void {
     while (this.#unread.size > 0 && this.#bytes + bytes > this.#limits.unreadBytes) this.#disconnectSlowest();
     const held = this.#unread.get(response) ?? { bytes: 0, sinceMs: monotonicMs() };

@@ -102,8 +102,10 @@ function buildOperation(call: ActorCall, field: string, text: string | null): Ac
 
 /** Runs an operation on the store. All but events and plain creations go to the audit log. @throws HttpError */
 function submit({ actors, headers, audit }: Caller, op: ActorOperation, payloadBytes: number) {
-  const answer = traceRequest(op, headers, (traced) => actors.request(traced, payloadBytes + ENVELOPE_BYTES));
-  const applied = answer.then(({ outcome, index }) => {
+  const response = traceRequest(op, headers, (traced) =>
+    actors.request(traced, payloadBytes + ENVELOPE_BYTES),
+  );
+  const applied = response.then(({ outcome, index }) => {
     if (index === null || outcome.type === 'error') throw failure(outcome);
     return { outcome, index };
   });

@@ -9,7 +9,7 @@ import { addClientResource, type Handler, type Method, type RouteContext } from 
 
 /**
  * `POST /batch` runs many key and actor calls in one HTTP request. Each call goes through its normal route handler, so
- * it is validated, authorized and answered exactly like a separate request.
+ * it is validated, authorized and handled exactly like a separate request.
  */
 
 export const MAX_CALLS = 256;
@@ -40,7 +40,7 @@ const NO_QUERY = Object.freeze({});
 export type BatchPorts = {
   /** Checks the load and rate limits for one call. Throws an `HttpError` 429 if either is exceeded. */
   admit(request: FastifyRequest): void;
-  answered(method: string, route: string, status: number, seconds: number): void;
+  recordResponse(method: string, route: string, status: number, seconds: number): void;
 };
 
 /** Collects the response to one call. It implements the methods of `FastifyReply` that the route handlers use. */
@@ -82,7 +82,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     let isFull = false;
     const runInGroup = createGroupRunner(ACTOR_READS);
     const carryOut = async (given: unknown): Promise<JsonText> => {
-      const answer = new CallReply();
+      const callReply = new CallReply();
       let found: ReturnType<typeof routeCall> | undefined;
       try {
         found = routeCall(routes, request, given);
@@ -92,34 +92,35 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
           mayWrite = true;
         }
         const { handler, call, url } = found;
-        const run = () => handler(call, answer as unknown as FastifyReply);
+        const run = () => handler(call, callReply as unknown as FastifyReply);
         const result = await (call.method === 'GET' && url !== '/kv/*'
           ? runInGroup(async () => (isFull || reply.raw.destroyed ? throwTooLong() : run()))
           : run());
-        if (result !== answer) answer.body = typeof result === 'string' ? result : JSON.stringify(result);
-        if (length + answer.body.length > MAX_LENGTH) {
+        if (result !== callReply)
+          callReply.body = typeof result === 'string' ? result : JSON.stringify(result);
+        if (length + callReply.body.length > MAX_LENGTH) {
           isFull = true;
           throwTooLong();
         }
-        length += answer.body.length;
+        length += callReply.body.length;
       } catch (error) {
-        answer.fail(routes.toHttpError(error, request, reply));
+        callReply.fail(routes.toHttpError(error, request, reply));
       }
       if (found !== undefined)
-        ports.answered(found.call.method, found.url, answer.status, reply.elapsedTime / 1000);
+        ports.recordResponse(found.call.method, found.url, callReply.status, reply.elapsedTime / 1000);
       return jsonObject({
-        status: answer.status,
-        headers: toJson(answer.headers),
-        body: answer.body as JsonText,
+        status: callReply.status,
+        headers: toJson(callReply.headers),
+        body: callReply.body as JsonText,
       });
     };
     const { openResponses } = routes;
     openResponses.count += calls.length;
-    const answers = await Promise.all(calls.map(carryOut)).finally(
+    const responses = await Promise.all(calls.map(carryOut)).finally(
       () => (openResponses.count -= calls.length),
     );
     reply.type('application/json; charset=utf-8');
-    return jsonList(answers);
+    return jsonList(responses);
   };
   addClientResource(routes, '/batch', { POST }, { POST: 'read' });
 }

@@ -98,7 +98,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   });
 
   addClientResource(routes, '/leases/:id/renew', {
-    // It ignores idempotency keys: a stored answer would promise a TTL that has partly passed.
+    // It ignores idempotency keys: a stored response would promise a TTL that has partly passed.
     async POST(request, reply) {
       const id = await admit(request);
       const { outcome, index } = await node.request({ type: 'renew_leases', ids: [id] }, ENVELOPE_BYTES);

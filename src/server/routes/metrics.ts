@@ -28,8 +28,8 @@ export type Metrics = {
   /** Renders all metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
-  /** Records an answered request. `route` is the URL pattern, not the URL, to keep label cardinality low. */
-  answered(method: string, route: string, status: number, seconds: number): void;
+  /** Records a response. `route` is the URL pattern, not the URL, to keep label cardinality low. */
+  recordResponse(method: string, route: string, status: number, seconds: number): void;
 };
 
 let processRegistry: Registry | undefined;
@@ -86,7 +86,7 @@ export function createMetrics(
   return {
     text: () => registry.metrics(),
     contentType: registry.contentType,
-    answered(method, route, status, duration) {
+    recordResponse(method, route, status, duration) {
       let one = routes.find((known) => known.route === route && known.method === method);
       if (one === undefined) {
         one = { method, route, observe: seconds({ method, route }), counts: new Map() };

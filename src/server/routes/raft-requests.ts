@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { ServedNode } from '../../stores/raft/served-node.ts';
@@ -29,7 +29,7 @@ export async function commit(
   request: FastifyRequest,
   target: string,
   isChecked: boolean,
-): Promise<Answer & { readonly index: number }> {
+): Promise<StoreResponse & { readonly index: number }> {
   const given = parseIdempotencyHeaders(request);
   const key = given && scopeToTarget(isChecked ? scopeNumberedKey(target, given) : given, target);
   const length = typeof request.body === 'string' ? request.body.length : 0;
@@ -69,7 +69,7 @@ type ReadNode = Pick<ServedNode, 'id' | 'status' | 'request' | 'reaches'>;
  */
 export async function awaitReadable(node: ReadNode, seen: number | null): Promise<number> {
   const { readObstacle } = node.status();
-  // These can last long, and another node answers a session at once.
+  // These can last long, and another node serves a session at once.
   if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
     throw unavailable(`${node.id} ${READ_REFUSALS[readObstacle]}`);
   const needsLeader = seen === null || readObstacle === 'starting';

@@ -137,7 +137,7 @@ async function run(
     },
   );
   if (listPrefixDeletions(transaction).length === 0) return committed;
-  return routes.audit(request, (answer) => listPrefixDeletions(transaction, answer?.result), committed);
+  return routes.audit(request, (response) => listPrefixDeletions(transaction, response?.result), committed);
 }
 
 /** Lists the prefix deletions in the branch that a transaction has taken, or in both if its result is unknown. */

@@ -377,7 +377,7 @@ export class ConflictNode {
     return this.#transport.peers().filter(({ id }) => this.nodes.includes(id));
   }
 
-  /** Shuts the node down, after answering pending requests and sending their writes to the peers. */
+  /** Shuts the node down, after responding to pending requests and sending their writes to the peers. */
   async close(): Promise<void> {
     const hasFailed = this.failure !== null;
     this.failure ??= 'it has stopped';

@@ -10,7 +10,7 @@ import { formatLanes, hashItem } from '../../replica/gossip/digest-trie.ts';
  * The checksum covers the cluster, the key and the vector, so a node can detect a context that was edited, truncated,
  * or issued for another key. It is not a signature, because nodes that have never communicated must accept each other's
  * contexts. A client can therefore forge a context; docs/decisions/0012-version-vector-actors.md explains how the
- * replica limits the damage.
+ * replica limits the harm.
  */
 
 /**

@@ -29,7 +29,7 @@ const PROBE_MS = 1000;
 const POLL_MS = 20;
 
 /**
- * Checks that a directory fits the options of a starting node, and belongs to the cluster of the peers that answer.
+ * Checks that a directory fits the options of a starting node, and belongs to the cluster of the peers that respond.
  * @throws StorageError if it does not
  */
 export async function checkDirectory(
@@ -76,8 +76,8 @@ function checkMembers(initial: readonly string[], cluster: Cluster | null, node:
  * @returns the cluster with the latest members, which a restored directory may lack
  */
 async function confirmCluster(cluster: Cluster, node: StartingNode): Promise<Cluster> {
-  const { answers, strangers } = await askPeers(cluster, node);
-  const same = [...answers.values()].find(({ id }) => id === cluster.id);
+  const { clusters, strangers } = await askPeers(cluster, node);
+  const same = [...clusters.values()].find(({ id }) => id === cluster.id);
   if (same !== undefined) return { ...cluster, memberships: join(cluster.memberships, same.memberships) };
   if (strangers.length === 0) return cluster;
   throw new StorageError(
@@ -87,15 +87,15 @@ async function confirmCluster(cluster: Cluster, node: StartingNode): Promise<Clu
   );
 }
 
-/** Returns the cluster of each peer that has answered, and the peers of other clusters. Stops at the expected id. */
+/** Returns the cluster of each peer that has responded, and the peers of other clusters. Stops at the expected id. */
 async function askPeers(cluster: Cluster, node: StartingNode) {
-  const answers = new Map<string, Cluster>();
+  const clusters = new Map<string, Cluster>();
   const peers = [...new Set([...listMembers(cluster), ...node.members])].filter((name) => name !== node.id);
-  if (peers.length === 0) return { answers, strangers: [] };
+  if (peers.length === 0) return { clusters, strangers: [] };
   let wire: PeerWire | null = null;
   const transport = await node.connect(cluster.id, (lines, from) => {
     for (const message of wire?.decode(lines, from) ?? []) {
-      if (message.type === 'gossip.hello') answers.set(from, message.metadata);
+      if (message.type === 'gossip.hello') clusters.set(from, message.metadata);
     }
   });
   wire = new PeerWire(node.id, transport, keyValueProtocol('lww-kv'), new Streams());
@@ -111,11 +111,11 @@ async function askPeers(cluster: Cluster, node: StartingNode) {
   // The transport drops the question if it cannot connect.
   const isDown = (peer: string) => transport.peers().some(({ id, dropped }) => id === peer && dropped > 0);
   const isOver = () =>
-    [...answers.values()].some(({ id }) => id === cluster.id) ||
-    peers.every((peer) => answers.has(peer) || isDown(peer));
+    [...clusters.values()].some(({ id }) => id === cluster.id) ||
+    peers.every((peer) => clusters.has(peer) || isDown(peer));
   const endMs = monotonicMs() + PROBE_MS;
   while (!isOver() && monotonicMs() < endMs) await sleep(POLL_MS);
   const strangers = transport.peers().filter(isForeign);
   await transport.close();
-  return { answers, strangers: strangers.map(({ id }) => id) };
+  return { clusters, strangers: strangers.map(({ id }) => id) };
 }

@@ -227,17 +227,17 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
         outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text: found.message },
         index: null,
       };
-    const answer = (outcome: Outcome) => ({
+    const responseWith = (outcome: Outcome) => ({
       outcome: withDeadLetters(outcome, JSON.parse(found.oldest), found.dead_letters),
       index: found.position,
     });
-    if (found.view === null) return answer(ABSENT);
+    if (found.view === null) return responseWith(ABSENT);
     const row = decodeRowColumns(found);
     const actor = await new Promise<Shown | Refusal>((resolve) => showActor(host, name, row, resolve));
     if ('code' in actor) return { outcome: actor, index: null };
     if (actor.fault !== undefined && host.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };
-    return answer(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
+    return responseWith(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
   };
   return { read: readActor, readRow };
 }

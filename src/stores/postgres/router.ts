@@ -5,7 +5,7 @@ import {
   type IdempotencyKey,
   type Outcome,
 } from '../../../machines/operations.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { Reply } from '../../actors/owner/idempotency.ts';
 import type { Owner } from '../../actors/owner/owner.ts';
@@ -47,7 +47,7 @@ type Call = {
   /** The idempotency key that all resends of this request share. Null until the request is first forwarded. */
   forwardKey: IdempotencyKey | null;
   readonly endMs: number;
-  readonly resolve: (answer: Answer) => void;
+  readonly resolve: (response: StoreResponse) => void;
   /** The worker process that the request was last sent to, or null while the actor has no reachable owner. */
   at: string | null;
   sentMs: number;
@@ -76,7 +76,7 @@ export class Router {
   topology: Pick<Topology, 'sessions' | 'owners'> = { sessions: [], owners: [] };
   /** The connections to the other workers. Null until their shared secret has been read from the database. */
   transport: TcpTransport | null = null;
-  /** Emits the name of an actor when another worker has answered a request for it. */
+  /** Emits the name of an actor when another worker has responded to a request for it. */
   readonly forwarded = new Subject<string>();
   readonly progress = new ProgressRelay(() => this.transport);
   readonly #own: string;
@@ -114,7 +114,7 @@ export class Router {
   }
 
   /** Executes a write on the worker that owns the actor. Never rejects: errors are returned in the result. */
-  request(op: ActorOperation): Promise<Answer> {
+  request(op: ActorOperation): Promise<StoreResponse> {
     return new Promise((resolve) => {
       const [number, name, endMs] = [
         ++this.#latestNumber,
@@ -143,7 +143,7 @@ export class Router {
     for (const { text } of this.progress.take(lines)) {
       const message = JSON.parse(text) as Message;
       if (message.type === 'request') this.#serve(from, message);
-      else if (message.type === 'answer') this.#onAnswer(message);
+      else if (message.type === 'answer') this.#onResponse(message);
       else if (message.type === 'moved') this.#onMoved(from, message.number);
       else if (message.type === 'outbox') this.#worker.fetchMessages();
       else if (message.type === 'rebalance') this.#worker.rebalance();
@@ -196,7 +196,7 @@ export class Router {
     submit(owner, op, forwardKey, reply, startWithinMs);
   }
 
-  #onAnswer({ number, outcome, index }: Extract<Message, { type: 'answer' }>): void {
+  #onResponse({ number, outcome, index }: Extract<Message, { type: 'answer' }>): void {
     const call = this.#calls.get(number);
     if (call !== undefined) this.forwarded.next(call.name);
     this.#end(number, outcome, index);
@@ -290,7 +290,7 @@ export class Router {
   }
 
   /**
-   * Fails the requests that have timed out, and resends those that are unanswered or whose actor has moved. Returns
+   * Fails the requests that have timed out, and resends those that are still in flight or whose actor has moved. Returns
    * true if any request is still waiting for its actor to get a reachable owner.
    */
   #advance(): boolean {

@@ -112,8 +112,8 @@ function readRevocationLists(file: string, option: string): string[] {
 
 /**
  * Enforces `channel_binding` and `require_auth` on a new client, and closes the connection if the server violates them.
- * The driver would answer any password request, even with `enableChannelBinding` set, so this function intercepts each
- * server message before the driver handles it.
+ * The driver would respond to any password request, even with `enableChannelBinding` set, so this function intercepts
+ * each server message before the driver handles it.
  */
 export function enforce(
   { connection }: Client,

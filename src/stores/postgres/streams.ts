@@ -1,7 +1,7 @@
 import type { ActorSummary } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
-import { answerText, nameOf } from '../../actors/model/record.ts';
+import { nameOf, responseText } from '../../actors/model/record.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { changesGone, HttpError, unavailable } from '../../wire/http-error.ts';
@@ -217,7 +217,7 @@ export class StepStreams {
       for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
     for (const step of steps) {
       const text =
-        step.view === '' ? null : answerText(step.index, fromText(step.view), fromText(step.emitted));
+        step.view === '' ? null : responseText(step.index, fromText(step.view), fromText(step.emitted));
       for (const stream of groups[step.place - 1] ?? []) {
         if (!this.#isReady(stream)) continue;
         // If steps were deleted before this stream could send them, close the stream. The client gets HTTP 410 when it

@@ -375,10 +375,10 @@ export class Worker {
       database.format.supported.newest,
     ];
     const joined = await database.call<Joined | string>('join_cluster', ...values).then(
-      (answer) => {
+      (result) => {
         this.#onStatement(null);
-        if (typeof answer !== 'string') return answer;
-        this.outageReason = answer;
+        if (typeof result !== 'string') return result;
+        this.outageReason = result;
         return null;
       },
       (error) => {
@@ -508,14 +508,14 @@ export class Worker {
 
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {
     const { database, log } = this.#options;
-    const answer = await session.retry(() =>
+    const result = await session.retry(() =>
       database.call<{ index: number; claims: Claim[] } | null>('acquire', session.id, share),
     );
-    if (answer === null) return session.refused();
-    if (answer.claims.length !== this.partitions)
-      log.info(`this worker owns ${answer.claims.length} of ${PARTITIONS} partitions`);
-    store.skipTo(answer.index);
-    this.#tell({ type: 'acquired', claims: answer.claims });
+    if (result === null) return session.refused();
+    if (result.claims.length !== this.partitions)
+      log.info(`this worker owns ${result.claims.length} of ${PARTITIONS} partitions`);
+    store.skipTo(result.index);
+    this.#tell({ type: 'acquired', claims: result.claims });
   }
 
   #drain({ session, store, owner }: Ownership, claims: readonly Claim[]): void {

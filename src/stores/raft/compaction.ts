@@ -8,7 +8,7 @@ import { messageOf } from '../../util/format.ts';
 import { operationFailed, unavailable } from '../../wire/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 
-/** The size of a node's files before and after a compaction. */
+/** The size of a node's files before and after `admin compact`. */
 export type Compaction = { readonly beforeBytes: number; readonly afterBytes: number };
 
 /** How long to wait for a checkpoint to start. A follower can start one only when it hears from its leader. */
@@ -49,7 +49,7 @@ export class Compactor {
 
   /**
    * Returns the space of all deleted data to the file system. The node keeps serving requests meanwhile.
-   * @throws HttpError 503 without a leader; 409 if rewriting the database file fails, for example for lack of space
+   * @throws HttpError 503 without a leader; 409 if defragmenting the database file fails, for example for lack of space
    */
   async compact(): Promise<Compaction> {
     const beforeBytes = this.#space.measure().fileBytes;

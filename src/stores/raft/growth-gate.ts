@@ -2,7 +2,7 @@ import { isRequestType, REQUESTS } from '../../../machines/durable/requests.ts';
 import { listSteps } from '../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../machines/operations.ts';
 import type { Snapshots } from '../../../machines/raft/context.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
@@ -21,8 +21,8 @@ export type MemberDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {
   readonly sinceMs: number;
   readonly bytes: number;
-  readonly run: (done: (answer: Answer) => void) => void;
-  readonly done: (answer: Answer) => void;
+  readonly run: (done: (response: StoreResponse) => void) => void;
+  readonly done: (response: StoreResponse) => void;
 };
 
 /** Whether an operation can increase the size of the stored data. */
@@ -104,9 +104,9 @@ export class GrowthGate {
         return this.#host.timers.set('growth', POLL_MS, () => this.advance());
       this.#waiting.shift();
       this.#openBytes += bytes;
-      run((answer) => {
+      run((response) => {
         this.#openBytes -= bytes;
-        done(answer);
+        done(response);
       });
     }
   }

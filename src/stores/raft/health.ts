@@ -85,7 +85,7 @@ const REPORT = v.object({
 type Report = v.InferOutput<typeof REPORT>;
 const MESSAGE = v.object({ report: REPORT });
 const MESSAGE_START = '{"report":';
-/** The answer to a report from a node that is no member. The leader's log no longer reaches such a node. */
+/** The response to a report from a node that is no member. The leader's log no longer reaches such a node. */
 const NOT_A_MEMBER = `${MESSAGE_START}"not a member"}`;
 
 /** The interval between two calls of `HealthMonitor.tick`. */

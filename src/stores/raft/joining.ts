@@ -37,8 +37,8 @@ export async function fetchInvitation(
   throw new UsageError(`${join}: ${text}`, 'pass the HTTP address of a running member');
 }
 
-/** Thrown when requests sent to the `--join` address have not reached a leader for `ANSWER_MS`. */
-export class NoAnswer extends Error {}
+/** Thrown when requests sent to the `--join` address have not reached a leader for `RESPONSE_MS`. */
+export class NoResponse extends Error {}
 
 export type JoinOptions = {
   readonly id: string;
@@ -53,7 +53,7 @@ export type JoinOptions = {
  * How long a joining node waits for a response from a leader before giving up. This must be longer than a node restart
  * or an election takes.
  */
-const ANSWER_MS = 30_000;
+const RESPONSE_MS = 30_000;
 /**
  * The timeout for a joining node to catch up with the leader. It is generous because the snapshot may be very large.
  */
@@ -63,7 +63,7 @@ const PROGRESS_MS = 5000;
 
 /**
  * Adds a node to the cluster as a learner, waits for it to catch up, and promotes it to a voter.
- * @throws NoAnswer if requests to `url` do not reach a leader for 30 seconds
+ * @throws NoResponse if requests to `url` do not reach a leader for 30 seconds
  * @throws Error if an operator has removed the node from the cluster
  */
 export async function joinCluster(
@@ -71,16 +71,16 @@ export async function joinCluster(
   http: Transport,
   { id, wasAdded, tell, signal }: JoinOptions,
 ): Promise<void> {
-  let answeredMs = http.nowMs();
+  let respondedMs = http.nowMs();
   const transport: Transport = {
     ...http,
     async request(to, body) {
       signal.throwIfAborted();
       const reply = await http.request(to, body);
-      if (reply?.type === 'members_ok' && body.local !== true) answeredMs = http.nowMs();
-      if (http.nowMs() - answeredMs < ANSWER_MS) return reply;
+      if (reply?.type === 'members_ok' && body.local !== true) respondedMs = http.nowMs();
+      if (http.nowMs() - respondedMs < RESPONSE_MS) return reply;
       const advice = 'start the node again with the address of a running member';
-      throw new NoAnswer(`no leader has responded there for ${ANSWER_MS / 1000} s; ${advice}`);
+      throw new NoResponse(`no leader has responded there for ${RESPONSE_MS / 1000} s; ${advice}`);
     },
   };
   while (wasAdded) {

@@ -1,5 +1,5 @@
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import { MAX_LEAD_MS } from '../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../replica/raft/raft-replica.ts';
 import { unlessCorrupt } from '../../replica/raft/state-items.ts';
@@ -16,7 +16,7 @@ const RETRY_TICKS = 20;
 /** Writes wait while a lease's keys are counted. After a refusal, one tick for so many keys leaves them most of the time. */
 const KEYS_PER_TICK = 500;
 
-type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (answer: Answer) => void) => void;
+type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (response: StoreResponse) => void) => void;
 
 /** While this node leads, runs the lease clock and proposes the expiry of due leases. */
 export class LeaseTimer {

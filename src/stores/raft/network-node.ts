@@ -3,7 +3,7 @@ import type { ClientOperation } from '../../../machines/operations.ts';
 import { isMember } from '../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
@@ -250,7 +250,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return disk === undefined || this.keys.history.bytes <= Math.max(disk.roomBytes, KEPT_HISTORY_BYTES);
   }
 
-  #dropHistory(): Promise<Answer> {
+  #dropHistory(): Promise<StoreResponse> {
     return this.request({ type: 'compact', revision: 'all' }, 0);
   }
 
@@ -292,15 +292,15 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#compactor.compact();
   }
 
-  request(op: ClientOperation, requestBytes: number): Promise<Answer> {
+  request(op: ClientOperation, requestBytes: number): Promise<StoreResponse> {
     const bytes = requestBytes + this.#estimateResult(op);
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     return new Promise((resolve) => {
-      const done = (answer: Answer) => {
-        for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, answer.outcome);
-        resolve(answer);
+      const done = (response: StoreResponse) => {
+        for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, response.outcome);
+        resolve(response);
       };
-      if (canGrow(op)) this.#gate.admit(op, bytes, (answered) => this.ask(op, bytes, answered), done);
+      if (canGrow(op)) this.#gate.admit(op, bytes, (onResponse) => this.ask(op, bytes, onResponse), done);
       else this.ask(op, bytes, done);
     });
   }
@@ -355,13 +355,13 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   invitation(): Invitation {
-    const { transport, clusterName, voters: founders } = this.#options;
+    const { transport, clusterName, voters: bootstrapVoters } = this.#options;
     const { voters } = this.status().membership;
     const others = this.peers().flatMap(({ id, address }) => (address === null ? [] : [[id, address]]));
     return {
       cluster: clusterName,
       addresses: { ...Object.fromEntries(others), [this.id]: transport.address },
-      founders: founders.every((node) => voters.includes(node)) ? founders : [],
+      founders: bootstrapVoters.every((node) => voters.includes(node)) ? bootstrapVoters : [],
     };
   }
 

@@ -5,7 +5,7 @@ import { lastIndex } from '../../../machines/raft/log.ts';
 import { matchOf } from '../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { Member } from '../../replica/member.ts';
@@ -103,7 +103,7 @@ export class ClusterNode implements NodeCore {
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
   readonly #stepDown: StepDown;
-  readonly #open = new TransientMap<number, (response: Answer) => void>();
+  readonly #open = new TransientMap<number, (response: StoreResponse) => void>();
   /** The client requests that are queued for the next batch. */
   #requests: ClientRequest[] = [];
   #messages: NodeMessage[] = [];
@@ -235,7 +235,7 @@ export class ClusterNode implements NodeCore {
   }
 
   /** Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error. */
-  ask(op: ClientOperation, bytes: number, done: (response: Answer) => void): void {
+  ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING, index: null });
@@ -400,7 +400,7 @@ export class ClusterNode implements NodeCore {
     this.#respond(this.#requests.splice(0).map(({ client, msgId }) => ({ client, msgId, ...refusal })));
   }
 
-  #refusal(): Answer {
+  #refusal(): StoreResponse {
     const text = `${this.id} accepts no more requests: ${this.failure}`;
     return { outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null };
   }

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
-import type { Answer } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { KeyStore } from '../../replica/raft/keys/key-store.ts';
@@ -37,7 +37,7 @@ export type NodeStatus = {
   readonly restoredAt: number;
   /** True while a backup is being restored. The node then refuses client requests. */
   readonly isRestoring: boolean;
-  /** Why the node may not answer reads without asking the leader; null if it may. */
+  /** Why the node may not serve reads without asking the leader; null if it may. */
   readonly readObstacle: ReadObstacle | null;
   /** True while the node may not vote, because it may have lost log entries (decision 0029). */
   readonly isRecovering: boolean;
@@ -66,7 +66,7 @@ export type ServedNode = {
   /** The number of client requests in flight. */
   readonly openRequests: number;
   /** Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result. */
-  request(op: ClientOperation, bytes: number): Promise<Answer>;
+  request(op: ClientOperation, bytes: number): Promise<StoreResponse>;
   /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */

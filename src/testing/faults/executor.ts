@@ -2,7 +2,7 @@ import type { Fault } from './fault.ts';
 
 const SHARED = { parameter: null, needsLog: true, needsActors: true, needsSimulator: true } as const;
 
-/** The leader's executor answers nothing for a while. If that lasts for longer than its timeout, the node replaces it. */
+/** The leader's executor stops responding for a while. If that exceeds its timeout, the node replaces it. */
 export const executorHangs: Fault<null> = {
   ...SHARED,
   name: 'executor-hangs',

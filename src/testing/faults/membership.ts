@@ -2,7 +2,7 @@ import type { Prng } from '../../util/prng.ts';
 import type { Fault, FaultyCluster, MemberChange } from './fault.ts';
 
 /**
- * An operator asks some node for a change that makes sense for the current members, and does not wait for the answer.
+ * An operator asks some node for a change that makes sense for the current members, and does not wait for the response.
  */
 export const membership: Fault<null> = {
   name: 'membership',

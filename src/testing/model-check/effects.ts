@@ -54,13 +54,13 @@ type ExternalStep = { readonly event: number; readonly shared: number; readonly 
 /** What becomes of a message in flight at an actor in a certain state: see `outcomeOf`. */
 export const WAITS = 1;
 export const DEAD = 2;
-export const ANSWERED = 3;
+export const RESPONDS = 3;
 export const IDLE = 4;
 
 /** Instead of the id of a message of which nothing is left. */
 export const NOTHING_LEFT = -1;
 const MAX_ACTORS = 14;
-/** The events for which a state has room at first. */
+/** How many events a state's table of outcomes holds at first. */
 const OUTCOMES = 64;
 
 /**
@@ -146,21 +146,21 @@ export class Effects<L, E, S> {
 
   /**
    * What becomes of a message in flight: it waits for its delivery (WAITS), can never have an effect (DEAD), changes nothing now
-   * (IDLE), or changes nothing but has answers or leaves something simpler (ANSWERED).
+   * (IDLE), or changes nothing but has responses or leaves something simpler (RESPONDS).
    */
   outcomeOf(local: number, event: number): number {
     const outcomes = this.#outcomes[local];
     const known = outcomes?.[event];
     if (known !== undefined && known !== 0) return known;
     const outcome = this.#classify(local, event);
-    let room = this.#outcomes[local] ?? new Uint8Array(OUTCOMES);
-    if (event >= room.length) {
+    let row = this.#outcomes[local] ?? new Uint8Array(OUTCOMES);
+    if (event >= row.length) {
       const more = new Uint8Array(2 ** Math.ceil(Math.log2(event + 1)));
-      more.set(room);
-      room = more;
+      more.set(row);
+      row = more;
     }
-    room[event] = outcome;
-    this.#outcomes[local] = room;
+    row[event] = outcome;
+    this.#outcomes[local] = row;
     return outcome;
   }
 
@@ -170,12 +170,12 @@ export class Effects<L, E, S> {
     if (!this.kept[event]) return WAITS;
     const effects = this.of(this.receivers[event] as number, local, event);
     const settled = effects.filter((effect) => isSettled(effect, local));
-    if (settled.some(({ sent }) => sent.length > 0)) return ANSWERED;
+    if (settled.some(({ sent }) => sent.length > 0)) return RESPONDS;
     if (settled.length < effects.length) return WAITS;
-    return this.remainderOf(local, event) === event ? IDLE : ANSWERED;
+    return this.remainderOf(local, event) === event ? IDLE : RESPONDS;
   }
 
-  /** What is left of an answered message: see `Model.remainder`. */
+  /** What is left of a message after its response: see `Model.remainder`. */
   remainderOf(local: number, event: number): number {
     if (this.#model.remainder === undefined) return event;
     const known = this.#remainders.get(local, event);
@@ -233,7 +233,7 @@ export class Effects<L, E, S> {
   }
 }
 
-/** Whether nothing follows from the effect but answers. */
+/** Whether nothing follows from the effect but responses. */
 export function isSettled({ local, note, error }: Effect, before: number): boolean {
   return local === before && note === 0 && error === null;
 }

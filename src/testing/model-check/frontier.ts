@@ -9,7 +9,7 @@ export class Frontier {
   block = new Int32Array(0);
   at = 0;
 
-  /** Makes room for a record of at most `length` integers. */
+  /** Reserves space for a record of at most `length` integers. */
   reserve(length: number): void {
     if (this.at + length > this.block.length) {
       if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.at;

@@ -97,8 +97,8 @@ class Graph<L, E, S> {
   }
 
   /**
-   * Whether equal messages that are in flight together count as one. Otherwise, an actor that repeats a request until it is answered
-   * would have endless states.
+   * Whether equal messages that are in flight together count as one. Otherwise, an actor that repeats a request until
+   * it gets a response would have endless states.
    */
   #isMerged(message: number): boolean {
     return this.#isRepeatable((this.#effects.events.values[message] as Sent<E>).event);

@@ -1,6 +1,6 @@
-import { HEADER, MAX_MESSAGES } from './answers.ts';
 import type { Effects } from './effects.ts';
 import type { Model, Property, Sent, World } from './model.ts';
+import { HEADER, MAX_MESSAGES } from './responses.ts';
 import type { Found } from './result.ts';
 import { PairMap } from './tables.ts';
 

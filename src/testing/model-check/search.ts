@@ -1,10 +1,10 @@
 import { isMemoryNearlyFull, residentBytes } from '../../host/memory.ts';
-import { type Answer, Answers, GROWTH, HEADER, isRepeated, MAX_MESSAGES } from './answers.ts';
-import { ANSWERED, DEAD, type Effect, Effects, IDLE, isSettled, WAITS } from './effects.ts';
+import { DEAD, type Effect, Effects, IDLE, isSettled, RESPONDS, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
 import type { Model, Sent } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
+import { GROWTH, HEADER, type ImmediateResponse, isRepeated, MAX_MESSAGES, Responder } from './responses.ts';
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
 
@@ -44,7 +44,7 @@ export class Search<L, E, S> {
   #at = 0;
   readonly #sums: Fingerprint;
   readonly #sumsAfter: Fingerprint;
-  readonly #answers: Answers;
+  readonly #responder: Responder;
   /** The step to repeat for a trace, and the record after it; -1 during the search. */
   #wanted = -1;
   #repeated: Taken | null = null;
@@ -62,7 +62,7 @@ export class Search<L, E, S> {
       actors.map((actor) => actors.indexOf(names.get(actor) ?? actor)),
     );
     this.#effects = new Effects(model, symmetries);
-    this.#answers = new Answers(this.#effects as never, actors.length);
+    this.#responder = new Responder(this.#effects as never, actors.length);
     this.#sums = new Fingerprint(symmetries.length);
     this.#sumsAfter = new Fingerprint(symmetries.length);
     this.#checker = new PropertyChecker(model, this.#effects);
@@ -114,18 +114,19 @@ export class Search<L, E, S> {
     };
   }
 
-  /** Adds the first state. @returns its record, and the answers to the first messages */
+  /** Adds the first state. @returns its record, and the responses to the first messages */
   #begin(): Settled {
     const { locals, shared, sent } = this.#effects.first();
     this.#next.reserve(HEADER + locals.length + 1 + sent.length + GROWTH);
     const { block, at } = this.#next;
     block.set([0, ...locals, shared], at);
     const first = at + HEADER + locals.length + 1;
-    const answers: Answer[] = [];
-    this.#answers.old = first;
-    this.#answers.log = answers;
-    const end = this.#answers.settle(block, at, this.#answers.send(block, at, first, sent), -1, this.#sums);
-    this.#answers.log = null;
+    const responses: ImmediateResponse[] = [];
+    this.#responder.old = first;
+    this.#responder.log = responses;
+    const sentEnd = this.#responder.send(block, at, first, sent);
+    const end = this.#responder.settle(block, at, sentEnd, -1, this.#sums);
+    this.#responder.log = null;
     block[at] = end - first;
     this.#open(block, at);
     block[at] = (block[at] as number) | (this.#sums.least() << 12);
@@ -133,7 +134,7 @@ export class Search<L, E, S> {
     this.#origins.add(0, 0);
     if (this.#checker.brokenIn(block, at) !== null) this.#failure = { steps: [] };
     this.#next.keep(end - at);
-    return { record: block.slice(at, end), answers };
+    return { record: block.slice(at, end), responses };
   }
 
   /** Chooses the record whose steps are taken next. */
@@ -169,7 +170,7 @@ export class Search<L, E, S> {
       const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
       const local = block[locals + actor] as number;
       const isKept = this.#effects.kept[event] as boolean;
-      // The answers to a message that changes nothing are in flight already: see `Answers.settle`.
+      // The responses to a message that changes nothing are in flight already: see `Responder.settle`.
       const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : isRepeated(block, messages, k);
       if (!isIdle && !(sleeps && !isTouched)) {
         const effects = this.#effects.of(actor, local, event);
@@ -234,7 +235,7 @@ export class Search<L, E, S> {
     if (error !== null) {
       if (this.#wanted < 0) this.#fail(code);
       else if (this.#wanted === code)
-        this.#repeated = { record: block.slice(at), event, cause, answers: [], error: error.message };
+        this.#repeated = { record: block.slice(at), event, cause, responses: [], error: error.message };
       return;
     }
     if (local === before && sent.length === 0 && note === 0) return;
@@ -258,16 +259,16 @@ export class Search<L, E, S> {
       const message = block[messages + k] as number;
       const isForActor = local !== before && this.#effects.receivers[message] === actor;
       const outcome = isForActor ? this.#effects.outcomeOf(local, message) : WAITS;
-      if (outcome === ANSWERED) asks = actor;
+      if (outcome === RESPONDS) asks = actor;
       if (outcome !== DEAD && (k !== cause || this.#effects.kept[message])) to[end++] = message;
       else sums.subtract(this.#effects.events.hashes, message);
     }
-    const answers = this.#answers;
-    answers.old = end;
-    if (this.#wanted >= 0) answers.log = [];
-    end = answers.settle(to, start, answers.send(to, start, end, sent), asks, sums);
+    const responder = this.#responder;
+    responder.old = end;
+    if (this.#wanted >= 0) responder.log = [];
+    end = responder.settle(to, start, responder.send(to, start, end, sent), asks, sums);
     let receivers = 0;
-    for (let k = answers.old; k < end; k += 1) {
+    for (let k = responder.old; k < end; k += 1) {
       const message = to[k] as number;
       sums.add(this.#effects.events.hashes, message);
       receivers |= 1 << (this.#effects.receivers[message] as number);
@@ -279,7 +280,7 @@ export class Search<L, E, S> {
     to[start] = (end - first) | (symmetry << 12);
     if (this.#wanted >= 0) {
       if (this.#wanted !== code) return;
-      this.#repeated = { record: to.slice(start, end), event, cause, answers: answers.log ?? [] };
+      this.#repeated = { record: to.slice(start, end), event, cause, responses: responder.log ?? [] };
       return;
     }
     // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
@@ -319,8 +320,8 @@ export class Search<L, E, S> {
 const TIMEOUT = -1;
 const EXTERNAL = -2;
 
-/** A record, and the answers that were added to it at once. */
-type Settled = { readonly record: Int32Array; readonly answers: readonly Answer[] };
+/** A record, and the responses that were added to it at once. */
+type Settled = { readonly record: Int32Array; readonly responses: readonly ImmediateResponse[] };
 
 /** A step that the search has taken again, and the record after it. */
 type Taken = Settled & {
@@ -331,8 +332,8 @@ type Taken = Settled & {
 };
 
 /**
- * The steps of a trace for people. Answers that changed nothing else were no steps of the search. Those that a later step needs are
- * added, and messages are shown as they were sent.
+ * The steps of a trace for people. Responses that changed nothing else were no steps of the search. Those that a later
+ * step needs are added, and messages are shown as they were sent.
  */
 function traceOf<L, E, S>(
   first: Settled,
@@ -342,17 +343,17 @@ function traceOf<L, E, S>(
 ): readonly TraceStep<L, S, E>[] {
   /** A message that was simplified, and what it was. */
   const originals = new Map<number, number>();
-  const listAnswers = ({ record, answers }: Settled) =>
-    answers.map((answer) => {
-      const event = originals.get(answer.event) ?? answer.event;
-      if (answer.rest !== answer.event) originals.set(answer.rest, event);
-      return { ...answer, event, cause: 0, record };
+  const listResponses = ({ record, responses }: Settled) =>
+    responses.map((response) => {
+      const event = originals.get(response.event) ?? response.event;
+      if (response.rest !== response.event) originals.set(response.rest, event);
+      return { ...response, event, cause: 0, record };
     });
   const steps = [
-    ...listAnswers(first),
+    ...listResponses(first),
     ...taken.flatMap((step) => [
       { ...step, event: originals.get(step.event) ?? step.event, rest: step.event, sent: null },
-      ...listAnswers(step),
+      ...listResponses(step),
     ]),
   ];
   const needed = new Set<number>();

@@ -41,7 +41,7 @@ type GuardFunction = (args: unknown, params: unknown) => boolean;
  */
 export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   readonly #behindStepper: Driver<M>;
-  /** The chart with guards that record their answers, separately for each transition. */
+  /** The chart with guards that record their results, separately for each transition. */
   readonly #observed: AnyStateMachine;
   readonly #entered = new Set<unknown>();
   readonly #taken = new Set<unknown>();
@@ -87,7 +87,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
         .map(({ name }) => plain(name)),
       guards: this.#guardResults.size,
       oneSided: [...this.#guardResults].flatMap(([name, results]) =>
-        [true, false].filter((answer) => !results.has(answer)).map((answer) => `${name} is never ${answer}`),
+        [true, false].filter((result) => !results.has(result)).map((result) => `${name} is never ${result}`),
       ),
     };
   }
@@ -123,9 +123,9 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     this.#guardResults.set(location, results);
     return (args, params) => {
       if (guard === undefined) throw new Error(`the guard of ${location} has no implementation`);
-      const answer = guard(args, params);
-      results.add(answer);
-      return answer;
+      const result = guard(args, params);
+      results.add(result);
+      return result;
     };
   }
 

@@ -88,7 +88,7 @@ export class Client {
     );
   }
 
-  /** Ends the open request, if there is one, as not answered. */
+  /** Ends the open request, if there is one, without a reply. */
   giveUp(): void {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
@@ -178,7 +178,7 @@ export class ClientRunner {
     };
   }
 
-  /** Ends all open requests as not answered. */
+  /** Ends all open requests without a reply. */
   giveUp(): void {
     for (const client of this.#open) client.giveUp();
   }

@@ -23,7 +23,7 @@ export type ClusterOptions = {
   readonly initTimeoutMs: number;
   /** A request that each node gets after `init`, such as the topology. */
   readonly setup?: Request | undefined;
-  /** Called when a node ends by itself after it has answered `init`. */
+  /** Called when a node ends by itself after it has replied to `init`. */
   readonly onExit: (node: string, how: string) => void;
   /** Called when a fault has ended a process, and all its output is read. */
   readonly onCrash?: (node: string) => void;
@@ -174,7 +174,7 @@ export class Member {
   }
 
   /**
-   * Sends `init` before all other messages, and then the setup of the workload. Waits for the answers, or until a fault
+   * Sends `init` before all other messages, and then the setup of the workload. Waits for the replies, or until a fault
    * kills the process again.
    * @param abandoned ends the wait without an error
    * @throws StartError if the process ends, or does not acknowledge a request in time

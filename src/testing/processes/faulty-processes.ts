@@ -86,7 +86,7 @@ export class FaultyProcesses {
     while (this.#running.size > 0) await Promise.all(this.#running);
   }
 
-  /** Asks nodes for the members of the cluster until one answers. @returns whether one did before the deadline */
+  /** Asks nodes for the members of the cluster until one replies. @returns whether one did before the deadline */
   async learnMembers(deadlineMs: number): Promise<boolean> {
     const transport = this.transport();
     const { abandoned, sinceStartMs } = this.#options;
@@ -302,7 +302,7 @@ export class ProcessNode implements FaultyNode {
     this.#isTelling = true;
     while (this.process.isRunning && !abandoned.aborted) {
       const wanted = this.#wanted;
-      // A paused process cannot answer.
+      // A paused process cannot reply.
       if (this.process.isPaused) untilMs = sinceStartMs() + INJECT_TIMEOUT_MS;
       else {
         const reply = await ask(this.name, { type: 'inject', ...wanted });

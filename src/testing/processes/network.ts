@@ -73,7 +73,7 @@ export class Network {
   readonly #reserved = new Map<string, string>();
   /**
    * Deliveries to processes that have written nothing yet. A node with a thread for each message could otherwise handle
-   * gossip before its `init`, and answer without knowing its name.
+   * gossip before its `init`, and reply without knowing its name.
    */
   readonly #early = new Map<string, (() => void)[]>();
   /** The current faults of links between nodes. */
@@ -181,17 +181,17 @@ export class Network {
     const there = this.#count(request, text, sender);
     this.#after(this.#drawDelayMs(), () => {
       this.#receive(there);
-      const answer = {
+      const replyBody = {
         ...service(src, body),
         ...(body.msg_id === undefined ? {} : { in_reply_to: body.msg_id }),
       };
-      const reply = { src: dest, dest: src, body: answer };
+      const reply = { src: dest, dest: src, body: replyBody };
       const back = this.#count(reply, exactLine(reply));
       this.#after(this.#drawDelayMs(), () => {
         if (node !== undefined) return this.#deliver(back, node, obstacleAt(node));
         // A node has forwarded the request in the name of a client.
         this.#receive(back);
-        this.#clients.get(src)?.receive(dest, answer);
+        this.#clients.get(src)?.receive(dest, replyBody);
       });
     });
   }

@@ -4,7 +4,7 @@ import { canonicalJson } from '../histories/json.ts';
 import type { Call, Clients, Outcome } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
-/** After the last fault the whole cluster must recover: every node answers, and stores hold the same data. */
+/** After the last fault the whole cluster must recover: every node replies, and stores hold the same data. */
 
 export type RecoveryOptions = {
   readonly workload: string;
@@ -14,7 +14,7 @@ export type RecoveryOptions = {
   readonly abandoned: AbortSignal;
   /** Called if this is not complete within the limit. */
   readonly onLate: (node: string, problem: string) => void;
-  /** Called in place of `onLate` if the node has answered, but only with errors. */
+  /** Called in place of `onLate` if the node has replied, but only with errors. */
   readonly onRefused?: ((node: string, problem: string) => void) | undefined;
   /** Called if a node does not support the workload. */
   readonly onUnsupported: (node: string, problem: string) => void;
@@ -24,37 +24,37 @@ const RETRY_MS = 50;
 /** The error of an operation whose type the node does not know. */
 const NOT_SUPPORTED = /^code 10\b/;
 
-/** Repeats the final calls at all nodes until the answers are the same. @param readers a client for each node */
+/** Repeats the final calls at all nodes until the replies are the same. @param readers a client for each node */
 export async function awaitAgreement(
   { clients, nowMs, limitMs, abandoned, onLate }: RecoveryOptions,
   nodes: readonly string[],
   readers: readonly Client[],
 ): Promise<void> {
   const untilMs = nowMs() + limitMs;
-  const answersOf = async (reader: Client, node: string): Promise<string | null> => {
-    const answers: unknown[] = [];
+  const repliesOf = async (reader: Client, node: string): Promise<string | null> => {
+    const replies: unknown[] = [];
     for (const { request } of clients.finalCalls(node)) {
       const reply = await reader.call(node, request);
       if (typeof reply === 'string') return null;
       const { in_reply_to: _, msg_id: __, ...body } = reply;
-      answers.push(body);
+      replies.push(body);
     }
-    return canonicalJson(answers as Json);
+    return canonicalJson(replies as Json);
   };
   while (!abandoned.aborted) {
-    const answers = await Promise.all(readers.map((reader, i) => answersOf(reader, nodes[i] as string)));
-    if (answers.every((one) => one !== null && one === answers[0])) return;
+    const replies = await Promise.all(readers.map((reader, i) => repliesOf(reader, nodes[i] as string)));
+    if (replies.every((one) => one !== null && one === replies[0])) return;
     if (nowMs() > untilMs) return onLate(nodes.join(' '), 'did not hold the same data');
     await sleep(RETRY_MS, abandoned);
   }
 }
 
 /**
- * Repeats each final call of a node until the node answers it. Only the time of failed attempts counts towards the limit,
- * because a slow node may need many polls for its logs.
- * @returns whether the node has answered all of them
+ * Repeats each final call of a node until the node replies to it. Only the time of failed attempts counts towards the
+ * limit, because a slow node may need many polls for its logs.
+ * @returns whether the node has replied to all of them
  */
-export async function awaitAnswers(
+export async function awaitReplies(
   {
     workload,
     clients,
@@ -97,10 +97,10 @@ export async function awaitAnswers(
 /**
  * Makes the final calls at all nodes.
  * @param performer opens a client
- * @param onExcused if given, a node may answer with errors as long as another one serves; called for such a node
+ * @param onExcused if given, a node may reply with errors as long as another one serves; called for such a node
  * @returns whether every node has served them
  */
-export async function awaitAllAnswers(
+export async function awaitAllReplies(
   options: RecoveryOptions,
   nodes: readonly string[],
   performer: () => (call: Call) => Promise<Outcome>,
@@ -109,7 +109,7 @@ export async function awaitAllAnswers(
   const refusals: [node: string, problem: string][] = [];
   const onRefused = (node: string, problem: string) => refusals.push([node, problem]);
   const served = await Promise.all(
-    nodes.map((node) => awaitAnswers({ ...options, onRefused }, node, performer())),
+    nodes.map((node) => awaitReplies({ ...options, onRefused }, node, performer())),
   );
   const report = (served.includes(true) && onExcused) || options.onLate;
   for (const [node, problem] of refusals) report(node, problem);

@@ -56,7 +56,7 @@ export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource
     lostMessages: Object.values(network.lost).reduce((sum, count) => sum + count, 0),
     leaderships: leaders.seen,
     messageLog: network.log,
-    // Clients wait during the settle time, so their first answers say nothing about the recovery.
+    // Clients wait during the settle time, so their first replies say nothing about the recovery.
     recoveryMs: workload.settles ? null : recoveryMsOf(run),
     ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
     notExercised: notExercised(run),
@@ -72,8 +72,8 @@ export function recoveryMsOf({
 }: Pick<Run, 'faults' | 'members'> & { readonly recorder: Pick<Run['recorder'], 'events'> }): number | null {
   const never = Number.POSITIVE_INFINITY;
   const endMs = Math.max(...faults.map(({ toMs }) => toMs ?? never));
-  const answers = recorder.events.filter((event) => event.timeMs > endMs && isServed(event));
-  const servedMs = members.map((name) => answers.find(({ node }) => node === name)?.timeMs ?? never);
+  const served = recorder.events.filter((event) => event.timeMs > endMs && isServed(event));
+  const servedMs = members.map((name) => served.find(({ node }) => node === name)?.timeMs ?? never);
   const tookMs = Math.max(...servedMs) - endMs;
   return Number.isFinite(tookMs) ? tookMs : null;
 }

@@ -33,7 +33,7 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
   /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */
   readonly clockOffsetsMs: { readonly [node: string]: number };
   readonly seed: number;
-  /** After the last fault, every node must answer within this time. */
+  /** After the last fault, every node must reply within this time. */
   readonly recoveryTimeoutMs: number;
 };
 

@@ -20,7 +20,7 @@ import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
-import { awaitAgreement, awaitAllAnswers, type RecoveryOptions } from './recovery.ts';
+import { awaitAgreement, awaitAllReplies, type RecoveryOptions } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
@@ -313,7 +313,7 @@ export class Run {
     await sleepActive(Math.max(0, leftMs), this.#abandoned);
   }
 
-  /** Checks that every node answers, and that stores hold the same data. */
+  /** Checks that every node replies, and that stores hold the same data. */
   async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
     const { recoveryTimeoutMs: limitMs, workload } = this.options;
     const { members } = this;
@@ -336,11 +336,11 @@ export class Run {
     if (this.#abandoned.aborted) return;
     const { events } = this.recorder;
     const before = events.length;
-    // Maelstrom's lin-kv has no final reads. A follower there may answer every request with "not a leader".
+    // Maelstrom's lin-kv has no final reads. A follower there may reply to every request with "not a leader".
     const excuse = (node: string, problem: string) =>
       this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
     const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
-    const isServed = await awaitAllAnswers(options, members, () => runner.performer(-1), onExcused);
+    const isServed = await awaitAllReplies(options, members, () => runner.performer(-1), onExcused);
     if (isServed && events.length > before) this.#tell('every node has replied to the final reads');
   }
 

@@ -237,7 +237,7 @@ function keyTo({ cycle, labels }: Contradiction): string[] {
       ];
 }
 
-/** Draws one contradiction of each kind in full. Similar ones are folded. */
+/** Draws one contradiction of each kind in full. Similar ones are collapsed. */
 function pictures(found: readonly Contradiction[], { workload }: RunSource): string {
   const kinds = [...group(found, (one) => (workload === 'lww-kv' ? one : sortOf(one))).values()];
   const similar = kinds.flatMap(([, ...others]) => others);

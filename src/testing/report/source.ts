@@ -30,7 +30,7 @@ export type RunSource = {
   readonly messageLog?: MessageLog | undefined;
   /** Empty for workloads without a leader. */
   readonly leaderships: readonly Leadership[];
-  /** The time from the end of the last fault until every node had answered; null when it is not known. */
+  /** The time from the end of the last fault until every node had replied; null when it is not known. */
   readonly recoveryMs: number | null;
   /** How long the clients waited before the final reads; absent if they did not. */
   readonly settleMs?: number;

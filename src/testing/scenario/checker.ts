@@ -31,7 +31,7 @@ export type StepLog = {
 
 /**
  * Checks a history of actors. The step log names an order of all steps. The history is linearizable (Herlihy and
- * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every answer that the
+ * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every response that the
  * clients got, and if the order agrees with real time. This takes linear time.
  */
 export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): Verdict {
@@ -53,7 +53,7 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
     const asked = all.filter((one) => (one.f === 'send' || one.f === 'read') && !isPlainRefusal(one));
     checkOrder(replay, asked);
     checkPlainRefusals(all);
-    for (const operation of asked) checkAnswer(replay, operation);
+    for (const operation of asked) checkResponse(replay, operation);
     for (const operation of all) if (operation.f === 'watch') checkWatch(replay, operation);
     replay.end(log.nowMs);
   } catch (error) {
@@ -98,13 +98,13 @@ function isPlainRefusal({ f, invocation, completion }: Operation): boolean {
   return f === 'send' && (invocation.value as Sent).isPlain === true && completion?.value === 'refused';
 }
 
-/** Once a client knows that an event was applied, its repetitions get that answer. */
+/** Once a client knows that an event was applied, its repetitions get that response. */
 function checkPlainRefusals(all: readonly Operation[]): void {
-  const answered = new Map<string, number>();
+  const appliedByMs = new Map<string, number>();
   for (const operation of all) {
     if (operation.f !== 'send' || operation.outcome !== 'ok') continue;
-    const end = answered.get(nameOf(operation)) ?? Number.POSITIVE_INFINITY;
-    if (!isPlainRefusal(operation)) answered.set(nameOf(operation), Math.min(end, endOf(operation)));
+    const end = appliedByMs.get(nameOf(operation)) ?? Number.POSITIVE_INFINITY;
+    if (!isPlainRefusal(operation)) appliedByMs.set(nameOf(operation), Math.min(end, endOf(operation)));
     else if (end < operation.invocation.index) {
       const text = `${formatOperation(operation)} was refused, although it had been applied`;
       throw new Finding('not-linearizable', String(operation.key), text);
@@ -152,7 +152,7 @@ function checkOrder(replay: Replay, asked: readonly Operation[]): void {
 
 const endOf = ({ completion }: Operation) => completion?.index ?? 0;
 
-function checkAnswer(replay: Replay, operation: Operation): void {
+function checkResponse(replay: Replay, operation: Operation): void {
   const { f, key, outcome, completion } = operation;
   if (outcome !== 'ok' || completion === undefined) return;
   const actor = String(key);
@@ -176,7 +176,7 @@ function checkAnswer(replay: Replay, operation: Operation): void {
     }
     const position = versions.findLastIndex(({ index }) => index === applied.index);
     const own = versions[position];
-    // A repeated event for a large actor is answered with a later state.
+    // A repeated event for a large actor returns a later state.
     const isLarge = own !== undefined && own.row.view.length > MAX_VIEW_LENGTH;
     const shown = versions.slice(position, isLarge ? undefined : position + 1);
     allowed =

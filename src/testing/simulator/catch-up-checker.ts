@@ -3,7 +3,7 @@ import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { bytesOf, entryAt, isEvicted } from '../../../machines/raft/log.ts';
 
-/** A follower that has answered within this time is alive, however slow its link is. */
+/** A follower that has responded within this time is alive, however slow its link is. */
 const ALIVE_MS = 5000;
 
 /**

@@ -37,7 +37,7 @@ export type EndedCall = {
   readonly startedMs: number;
   readonly outcome: Outcome;
   readonly reply: Reply;
-  /** The client's own link has lost each copy of the request, or its answer. */
+  /** The client's own link has lost each copy of the request, or its reply. */
   readonly isLost: boolean;
 };
 
@@ -49,7 +49,7 @@ export class Clients {
   readonly #network: Network;
   readonly #options: ClientsOptions;
   readonly #drawn: Drawn;
-  /** The latest request of each client: how often it was sent, and how many copies and answers were lost. */
+  /** The latest request of each client: how often it was sent, and how many copies and replies were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   readonly #addresses = new Map<string, string>();
   #processes = 0;

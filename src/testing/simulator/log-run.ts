@@ -21,7 +21,7 @@ import { Invariants, type RaftView } from './invariants.ts';
 import { type SimulationOptions, simulatedNodes } from './options.ts';
 import { type OwnActors, type Phase, type RunResult, SimulatedRun, until } from './run.ts';
 
-/** After the end of all faults, every node must answer every read within this time. */
+/** After the end of all faults, every node must serve every read within this time. */
 const RECOVERY_LIMIT_MS = 10_000;
 /** After the end of all faults, earlier requests may still change the membership for this time. */
 const MEMBERSHIP_SETTLES_MS = 3000;
@@ -78,7 +78,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   }
 
   protected override *recover(): Phase {
-    const members = yield* this.#awaitAnswers();
+    const members = yield* this.#awaitReplies();
     yield* this.#checkReplicas();
     this.#checkReaders(members);
   }
@@ -123,10 +123,10 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   }
 
   /**
-   * Waits until every member has answered a read of every key. The cluster may have to elect a leader first.
+   * Waits until every member has served a read of every key. The cluster may have to elect a leader first.
    * @returns the members
    */
-  *#awaitAnswers(): Phase<readonly SimulatedHost[]> {
+  *#awaitReplies(): Phase<readonly SimulatedHost[]> {
     const healedMs = this.schedule.nowMs;
     // A slow disk may not have finished a commit yet.
     const isUp = () => this.cluster.hosts.every(({ isDown, raft }) => isDown || raft !== null);

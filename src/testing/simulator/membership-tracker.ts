@@ -11,7 +11,7 @@ const REQUEST_LIFETIME_MS = 5000;
 /**
  * Knows which memberships may take effect, and which disks are corrupt, so that faults never destroy a majority for
  * good. A membership may take effect if it is in the log of any node, running or down, or if it was requested and the
- * request is not answered yet.
+ * request is still in flight.
  */
 export class MembershipTracker {
   readonly #known = new Map<string, readonly MembershipAt[]>();

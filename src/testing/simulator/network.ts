@@ -80,7 +80,7 @@ export class Network {
   duplicated = 0;
   /** Called for each message between nodes that is lost or delayed by chance, and not by a cut link. */
   onLossOrDelay: (src: string, dest: string, type: string) => void = () => {};
-  /** Called for each request of a client, and each answer, that is lost by chance. */
+  /** Called for each request of a client, and each reply, that is lost by chance. */
   onClientLoss: (client: string, msgId: unknown) => void = () => {};
 
   constructor(schedule: Schedule, prng: Prng, trace: Trace, options: NetworkOptions = {}) {

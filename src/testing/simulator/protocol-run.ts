@@ -39,7 +39,7 @@ export class ProtocolRun extends SimulatedRun<object> {
   readonly #determinism: DeterminismChecker;
   readonly #channels: Channels;
   readonly #crashPrng = this.prng.fork();
-  /** The nodes that have not answered the workload's setup since they started. */
+  /** The nodes that have not replied to the workload's setup since they started. */
   readonly #awaitedSetups = new Set<string>();
 
   constructor(

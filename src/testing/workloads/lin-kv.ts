@@ -55,7 +55,7 @@ const OPERATIONS_PER_KEY = 128;
 const OPEN_PER_KEY = 20;
 /** How many clients share a key, for each node. */
 const CLIENTS_PER_KEY = 2;
-/** At the end, each node must also answer reads of this many keys that clients no longer use. */
+/** At the end, each node must also serve reads of this many keys that clients no longer use. */
 const EARLIER_KEYS = 20;
 /** The share of operations that a client sends to another node than usual. */
 const STRAY_SHARE = 1 / 8;
@@ -156,7 +156,7 @@ export class RegisterClients implements Clients {
 
 /**
  * The outcome of an operation, by Maelstrom's rules. A read changes nothing, so one that did not succeed is always
- * `fail`. Any other operation without a definite answer is `info`.
+ * `fail`. Any other operation without a definite reply is `info`.
  */
 export function outcomeOf({ f }: Operation, reply: Reply): Outcome {
   const isRead = f === 'read' || f === 'ryw_read';

@@ -62,7 +62,7 @@ export function nodeOf(client: number, { nodes }: ClientsOptions): string {
 }
 
 /**
- * The outcome of an operation by Maelstrom's rules: without a definite answer it is unknown.
+ * The outcome of an operation by Maelstrom's rules: without a definite reply it is unknown.
  * @param isRead the operation changes nothing, so it has failed unless it succeeded
  * @param resultOf the value for the history; undefined keeps that of the invocation
  */

@@ -48,7 +48,7 @@ const COMMON: ReplyShapes = {
  * Checks a reply as strictly as Maelstrom: it must have all fields of its type, and no others. An error and `init_ok`
  * may have any fields.
  *
- * @param request the type of the request that it answers
+ * @param request the type of the request to which it replies
  * @param node the node that sent the reply
  * @returns what is wrong, in one sentence without the node's name; undefined if nothing is
  */

@@ -7,7 +7,7 @@ import type { Request as Body } from './workload.ts';
 /** Maelstrom's services: stores and a clock that nodes may send requests to. Each is as weak as its name allows. */
 
 type Serve = (node: string, request: Body) => Body;
-/** Answers the request of a node. The model checker tells states apart by `readState`. */
+/** Replies to the request of a node. The model checker tells states apart by `readState`. */
 export type Service = Serve & { readState(): unknown };
 /** The source of a service's random decisions. */
 type Chance = Pick<Prng, 'below' | 'chance'>;

@@ -16,7 +16,7 @@ export const txnListAppend = transactions('txn-list-append', 'read lists and app
 /** Maelstrom's `txn-rw-register`. */
 export const txnRwRegister = transactions('txn-rw-register', 'read and write registers', 'w', anything);
 
-/** The same requests for nodes that answer in a partition, and so cannot be serializable. */
+/** The same requests for nodes that stay available in a partition, and so cannot be serializable. */
 export const txnReadCommitted: Workload = {
   ...transactions(
     'txn-read-committed',

@@ -24,7 +24,7 @@ export type Workload = {
   readonly replies: ReplyShapes;
   /** How many nodes must run and be connected so that clients are served: a majority, or one. */
   readonly needs: 'majority' | 'one';
-  /** At the end, a test waits until all nodes give the same answers to the final calls. */
+  /** At the end, a test waits until all nodes give the same replies to the final calls. */
   readonly nodesMustAgree?: boolean;
   /** The nodes are eventually consistent: they get time without faults and requests before the final calls. */
   readonly settles?: boolean;
@@ -89,7 +89,7 @@ export type Clients = {
   /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
   single?(kind: 'read' | 'write', node: string): Call;
   /**
-   * The calls that this node must answer at the end, when all faults have ended and every node runs. A call may depend
+   * The calls that this node must serve at the end, when all faults have ended and every node runs. A call may depend
    * on the reply to the one before it, so take each only after that one was served.
    */
   finalCalls(node: string): Iterable<Call>;

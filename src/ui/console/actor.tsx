@@ -2,7 +2,6 @@ import { useState } from 'preact/hooks';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { Fields } from '../inspect/page/context.tsx';
 import { useKeys } from '../inspect/page/playback-buttons.tsx';
-import type { Actor, Chart, DeadLetterFields } from './answers.ts';
 import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
 import { ageText, timeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
@@ -10,6 +9,7 @@ import { fieldsOf } from './history.ts';
 import { marked } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
+import type { Actor, Chart, DeadLetterFields } from './responses.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
 import { DeadLetters, Work } from './work.tsx';
 

@@ -4,10 +4,10 @@ import type { Json } from '../../../machines/json.ts';
 import { abortable } from '../../client/abort.ts';
 import { messageOf } from '../../util/format.ts';
 import { RICH_JSON } from '../../wire/rich-json.ts';
-import type { Register } from './answers.ts';
 import { setClock } from './clock.ts';
 import { unmarked } from './kinds.ts';
 import { encoded } from './places.ts';
+import type { Register } from './responses.ts';
 
 /** Requests to the node that has served this page. */
 
@@ -19,7 +19,7 @@ const TOKEN = `actorum token ${location.pathname}`;
 export const RICH = { headers: { accept: RICH_JSON } };
 
 export class Refused extends Error {
-  /** 0 without an answer. */
+  /** 0 without a response. */
   readonly status: number;
   readonly body: object;
 
@@ -107,7 +107,7 @@ export function pathOf(type: string, id: string): string {
 }
 
 export type Polled<T> = {
-  /** The latest answer. It stays during an outage. */
+  /** The latest response. It stays during an outage. */
   readonly value?: T | undefined;
   readonly error?: Refused;
 };
@@ -150,7 +150,7 @@ export function usePolled<T>(
 }
 
 /** Polls one path. */
-export function useAnswer<T>(path: string, pollMs?: number): Polled<T> {
+export function useResponse<T>(path: string, pollMs?: number): Polled<T> {
   return usePolled(path, (signal) => request<T>(path, { signal }), pollMs);
 }
 

@@ -5,7 +5,7 @@ let offsetMs = 0;
 /** The `Date` header has whole seconds, so a smaller difference means nothing. */
 const MIN_OFFSET_MS = 5000;
 
-/** Corrects the clock of this page by the `Date` header of an answer. */
+/** Corrects the clock of this page by the `Date` header of a response. */
 export function setClock(header: string | null): void {
   const differenceMs = Date.parse(header ?? '') - Date.now();
   if (!Number.isNaN(differenceMs)) offsetMs = Math.abs(differenceMs) < MIN_OFFSET_MS ? 0 : differenceMs;

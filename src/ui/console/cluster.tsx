@@ -7,11 +7,11 @@ import { useMoves } from '../inspect/page/frames.tsx';
 import { Player } from '../inspect/page/player.ts';
 import { listenTo } from '../inspect/page/source.ts';
 import { FIRST_VIEW } from '../inspect/page/view.ts';
-import type { ConflictNodes, Health, RaftMembers } from './answers.ts';
-import { open, useAnswer } from './api.ts';
+import { open, useResponse } from './api.ts';
 import { ConflictHealth, PostgresHealth, RaftHealth } from './health.tsx';
 import { NodeRecording } from './node-recording.ts';
 import { Problem } from './parts.tsx';
+import type { ConflictNodes, Health, RaftMembers } from './responses.ts';
 
 /** The health of the cluster. On Raft, the live view follows below it. */
 export function ClusterScreen({ health: { node, store } }: { readonly health: Health }) {
@@ -31,8 +31,8 @@ export function ClusterScreen({ health: { node, store } }: { readonly health: He
   );
 }
 
-function Polled<T>({ path, show }: { readonly path: string; readonly show: (answer: T) => JSX.Element }) {
-  const { value, error } = useAnswer<T>(path);
+function Polled<T>({ path, show }: { readonly path: string; readonly show: (response: T) => JSX.Element }) {
+  const { value, error } = useResponse<T>(path);
   return value === undefined ? <Problem text={error?.message} /> : show(value);
 }
 

@@ -1,5 +1,5 @@
 import { activeIds } from '../../trace/world.ts';
-import type { Group } from './answers.ts';
+import type { Group } from './responses.ts';
 
 /** The actors of a state, with those of the states inside it. */
 export type Count = {

@@ -1,10 +1,10 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { messageOf } from '../../util/format.ts';
-import type { Actor, Step } from './answers.ts';
 import { change, useAction } from './api.ts';
 import { isSame } from './history.ts';
 import { Problem, Sheet } from './parts.tsx';
+import type { Actor, Step } from './responses.ts';
 
 /** The forms that change an actor. */
 

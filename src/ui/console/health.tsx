@@ -3,7 +3,7 @@ import type { DatabaseHealth, WorkerHealth, WorkersHealth } from '../../stores/p
 import type { ClusterHealth, MemberHealth } from '../../stores/raft/health.ts';
 import { counted, formatBytes, formatMs, formatNumber } from '../../util/format.ts';
 import { tint } from '../inspect/page/labels.ts';
-import type { ConflictNodes } from './answers.ts';
+import type { ConflictNodes } from './responses.ts';
 
 /** The health of a cluster: a verdict, what needs attention, and a card for each member or worker. */
 

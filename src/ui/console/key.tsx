@@ -4,13 +4,13 @@ import { counted, formatNumber, truncated } from '../../util/format.ts';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { drawingOf } from '../inspect/page/charts.ts';
 import { tint } from '../inspect/page/labels.ts';
-import type { Register } from './answers.ts';
-import { changeKey, useAction, useAnswer } from './api.ts';
+import { changeKey, useAction, useResponse } from './api.ts';
 import { spanText, timeText } from './clock.ts';
 import { JsonForm } from './forms.tsx';
 import { KeyLink } from './keys.tsx';
 import { Problem, Sheet } from './parts.tsx';
 import { encoded } from './places.ts';
+import type { Register } from './responses.ts';
 
 const SHOWN_CHARACTERS = 2000;
 const SHOWN_KEYS = 20;
@@ -25,7 +25,7 @@ type KeyProps = { readonly name: string; readonly register: Register };
 
 /** One key: the chart of its register, its versions, its lease, and the ways to change it. */
 export function KeyScreen({ name }: { readonly name: string }) {
-  const { value: register, error } = useAnswer<Register>(`registers/${encoded(name)}`);
+  const { value: register, error } = useResponse<Register>(`registers/${encoded(name)}`);
   const action = useAction();
   const remove = (seen: Register) => {
     if (confirm(`Delete the key ${name}? This cannot be undone.`))
@@ -90,7 +90,7 @@ function LitChart({ chart, state }: { readonly chart: string; readonly state: st
 }
 
 function LeaseDetails({ name, id }: { readonly name: string; readonly id: string }) {
-  const { value: lease, error } = useAnswer<Lease>(`leases/${id}?limit=${SHOWN_KEYS}`);
+  const { value: lease, error } = useResponse<Lease>(`leases/${id}?limit=${SHOWN_KEYS}`);
   const others = lease?.keys.filter((key) => key !== name) ?? [];
   return (
     <Sheet title="Lease" name="lease" tools={<code>{id}</code>}>

@@ -3,10 +3,10 @@ import type { Json } from '../../../machines/json.ts';
 import { encodeParameter } from '../../client/reads.ts';
 import { counted, truncated } from '../../util/format.ts';
 import { tint } from '../inspect/page/labels.ts';
-import type { Health, Page } from './answers.ts';
-import { useAnswer } from './api.ts';
+import { useResponse } from './api.ts';
 import { Pages, Problem, Sheet } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';
+import type { Health, Page } from './responses.ts';
 
 const PAGE_SIZE = 20;
 /** For each page, a node of the conflict store visits all its keys. */
@@ -21,7 +21,7 @@ export function KeysScreen({ health: { node, mode } }: { readonly health: Health
   const [prefix, setPrefix] = useState('');
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
-  const { value: page, error } = useAnswer<Page<Item, string>>(path, POLL_MS);
+  const { value: page, error } = useResponse<Page<Item, string>>(path, POLL_MS);
   const search = (
     <form
       class="row"

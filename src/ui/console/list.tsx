@@ -3,11 +3,11 @@ import type { StateValue } from '../../trace/format.ts';
 import { durationOf } from '../../util/duration.ts';
 import { counted } from '../../util/format.ts';
 import type { BulkResult, ListItem } from '../../wire/actor-lists.ts';
-import type { Chart, Page } from './answers.ts';
-import { change, useAction, useAnswer } from './api.ts';
+import { change, useAction, useResponse } from './api.ts';
 import { ageText, spanText } from './clock.ts';
 import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
 import { actorLink, type Filter, listLink, listPath } from './places.ts';
+import type { Chart, Page } from './responses.ts';
 
 const PAGE_SIZE = 20;
 const STATUSES = [['', 'any status'], ...STATUS_TEXTS];
@@ -19,7 +19,7 @@ export function List({ chart, filter }: ListProps) {
   const { type } = chart;
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
-  const { value: page, error } = useAnswer<Page<ListItem<StateValue>, string>>(path);
+  const { value: page, error } = useResponse<Page<ListItem<StateValue>, string>>(path);
   const action = useAction();
   const end = useRef<HTMLDivElement>(null);
   // On a narrow screen, the list is below the chart.

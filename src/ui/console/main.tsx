@@ -3,8 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { counted, formatNumber } from '../../util/format.ts';
 import { drawDefinition } from '../inspect/page/draw.ts';
 import { ActorScreen } from './actor.tsx';
-import type { Charts, Health } from './answers.ts';
-import { codeProblem, hasToken, request, setToken, useAnswer } from './api.ts';
+import { codeProblem, hasToken, request, setToken, useResponse } from './api.ts';
 import { spanText } from './clock.ts';
 import { ClusterScreen } from './cluster.tsx';
 import { KeyScreen } from './key.tsx';
@@ -12,6 +11,7 @@ import { KeysScreen } from './keys.tsx';
 import { List } from './list.tsx';
 import { Problem } from './parts.tsx';
 import { listLink, type Place, placeOf, RETRYING } from './places.ts';
+import type { Charts, Health } from './responses.ts';
 import { type Sum, Type } from './type.tsx';
 
 /** The console: the page at `/ui/` of every node and worker. */
@@ -27,7 +27,7 @@ function Console() {
     follow();
     return () => removeEventListener('hashchange', follow);
   }, []);
-  const { value: charts, error } = useAnswer<Charts>('charts');
+  const { value: charts, error } = useResponse<Charts>('charts');
   const [health, setHealth] = useState<Health>();
   useEffect(() => {
     if (health === undefined) request<Health>('health').then(setHealth, () => {});

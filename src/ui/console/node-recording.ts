@@ -1,7 +1,7 @@
 import type { TraceHeader, TraceRecord } from '../../trace/format.ts';
 import { Recording } from '../inspect/page/recording.ts';
-import type { RaftMembers } from './answers.ts';
 import { isSame } from './history.ts';
+import type { RaftMembers } from './responses.ts';
 
 /** The trace of one node, completed with what that node knows about the others. A page cannot reach them itself. */
 export class NodeRecording extends Recording {

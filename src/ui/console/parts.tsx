@@ -6,9 +6,9 @@ import { messageOf } from '../../util/format.ts';
 import { drawModel } from '../charts/draw/index.ts';
 import { overviewOf } from '../charts/overview.ts';
 import { stateText, tint } from '../inspect/page/labels.ts';
-import type { Chart } from './answers.ts';
 import { request } from './api.ts';
 import { encoded } from './places.ts';
+import type { Chart } from './responses.ts';
 
 /** Parts that several screens use. */
 

@@ -2,12 +2,12 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
 import { shortened } from '../../util/format.ts';
 import { eventText, valueText } from '../inspect/page/labels.ts';
-import type { Page, Step } from './answers.ts';
 import { pathOf, RICH, request, useAction } from './api.ts';
 import { timeText } from './clock.ts';
 import { type Change, changesOf, pathText, testOf } from './history.ts';
 import { marked } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
+import type { Page, Step } from './responses.ts';
 
 /** The history of an actor. */
 

@@ -4,12 +4,12 @@ import type { ChartModel } from '../../runtime/introspection/model.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import { Drawing, Zoom } from '../inspect/page/chart.tsx';
 import { tint } from '../inspect/page/labels.ts';
-import type { Chart, Group } from './answers.ts';
-import { useAnswer } from './api.ts';
+import { useResponse } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
 import { type Count, countsOf, NO_ACTORS } from './counts.ts';
 import { type Drawn, Problem, useDrawing } from './parts.tsx';
 import { actorLink, type Filter, listLink, listPath, RETRYING } from './places.ts';
+import type { Chart, Group } from './responses.ts';
 
 /** The count of a whole type. */
 export type Sum = Count & { readonly type: string };
@@ -30,7 +30,7 @@ type Counted = TypeProps & { readonly counts: ReadonlyMap<string, Count> };
 /** A type: its chart with the number of actors in each state, and the same numbers as a list. */
 export function Type(props: TypeProps) {
   const { type, version } = props.chart;
-  const { value, error } = useAnswer<{ groups: readonly Group[] }>(listPath(type, { count: 'true' }));
+  const { value, error } = useResponse<{ groups: readonly Group[] }>(listPath(type, { count: 'true' }));
   const { drawn, problem } = useDrawing(props.chart, true);
   const [zoom, setZoom] = useState(1);
   const counts = useMemo(() => countsOf(value?.groups ?? []), [value]);

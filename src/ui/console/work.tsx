@@ -3,11 +3,11 @@ import type { Json } from '../../../machines/json.ts';
 import { counted } from '../../util/format.ts';
 import { Fields } from '../inspect/page/context.tsx';
 import { eventText } from '../inspect/page/labels.ts';
-import type { Actor, DeadLetterFields } from './answers.ts';
 import { change, useAction } from './api.ts';
 import { ageText, nowMs, spanText, timeText } from './clock.ts';
 import { fieldsOf } from './history.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
+import type { Actor, DeadLetterFields } from './responses.ts';
 
 /** An actor can have 10,000 timers and children. */
 const MAX_SHOWN = 100;

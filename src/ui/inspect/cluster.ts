@@ -25,21 +25,21 @@ export type Followed = {
   follow(sink: TraceSink, signal: AbortSignal): Promise<void>;
 };
 
-/** @throws Error when no node answers at any of the addresses */
+/** @throws Error when no node responds at any of the addresses */
 export async function findNodes(addresses: readonly HttpAddress[]): Promise<Followed> {
-  const answers = await Promise.all(
+  const results = await Promise.all(
     addresses.map(async (address) => {
-      const answer = await requestJson(`${address.url}/health`, address).catch((error: Error) => error);
-      if (answer instanceof Error) return answer;
-      const { node } = (answer.body ?? {}) as { readonly node?: string };
-      return node ?? new Error(`no healthy node responds at ${address.url} (status ${answer.status})`);
+      const response = await requestJson(`${address.url}/health`, address).catch((error: Error) => error);
+      if (response instanceof Error) return response;
+      const { node } = (response.body ?? {}) as { readonly node?: string };
+      return node ?? new Error(`no healthy node responds at ${address.url} (status ${response.status})`);
     }),
   );
-  const [problem] = answers;
-  if (problem instanceof Error && answers.every((answer) => answer instanceof Error)) throw problem;
+  const [problem] = results;
+  if (problem instanceof Error && results.every((result) => result instanceof Error)) throw problem;
   // A node that is down has no name yet.
-  const names = answers.map((answer, i) =>
-    answer instanceof Error ? new URL((addresses[i] as HttpAddress).url).host : answer,
+  const names = results.map((result, i) =>
+    result instanceof Error ? new URL((addresses[i] as HttpAddress).url).host : result,
   );
   return {
     header: {
@@ -69,16 +69,16 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
   let isDown = false;
   const read = async (signal: AbortSignal): Promise<void> => {
     const askedMs = monotonicMs();
-    const answer = await openRequest(`${address.url}/trace`, address);
-    if (answer.statusCode !== 200 || signal.aborted) return void answer.destroy();
+    const response = await openRequest(`${address.url}/trace`, address);
+    if (response.statusCode !== 200 || signal.aborted) return void response.destroy();
     if (isDown) trace.tracer.fault({ fault: 'restart', nodes: [node], text: `${node} responds again` });
     isDown = false;
-    signal.addEventListener('abort', () => answer.destroy());
+    signal.addEventListener('abort', () => response.destroy());
     trace.started(node);
     const span = { from: monotonicOriginMs() + askedMs, to: monotonicOriginMs() + monotonicMs() };
     let isFirst = true;
     const splitter = createLineSplitter({ limitBytes: Number.POSITIVE_INFINITY, warn() {} });
-    for await (const chunk of answer) {
+    for await (const chunk of response) {
       for (const { text } of splitter.push(chunk)) {
         trace.takeLine(node, isFirst ? inOurTime(text, span) : text);
         isFirst = false;

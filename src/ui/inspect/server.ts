@@ -34,7 +34,7 @@ const HEADERS = {
 } as const;
 
 /**
- * Starts the server. It listens only on the loopback interface, and only answers requests whose `Host` is a loopback
+ * Starts the server. It listens only on the loopback interface, and only serves requests whose `Host` is a loopback
  * name. So a page of another site cannot read the events through DNS rebinding.
  *
  * @throws Error when the port is in use
@@ -48,15 +48,15 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
     const refusal = refusalOf(request, portOf(server.address()));
     const path = request.url ?? '';
     if (refusal === null && path === home) {
-      answer(response, 200, 'text/html').end(page());
+      beginResponse(response, 200, 'text/html').end(page());
     } else if (refusal === null && feed !== undefined && path === `${home}events`) {
-      const detach = feed.attach(answer(response, 200, 'application/jsonl'));
+      const detach = feed.attach(beginResponse(response, 200, 'application/jsonl'));
       request.on('close', detach);
       response.on('error', detach);
     } else {
       const lost = `there is no ${path}; the page has the address that was printed at the start`;
       const [status, reason] = refusal ?? [404, lost];
-      answer(response, status, 'text/plain').end(`${reason}\n`);
+      beginResponse(response, status, 'text/plain').end(`${reason}\n`);
     }
   });
   await new Promise<void>((resolve, reject) => {
@@ -96,7 +96,7 @@ function refusalOf({ method, headers }: IncomingMessage, port: number): [number,
   return null;
 }
 
-function answer(response: ServerResponse, status: number, type: string): ServerResponse {
+function beginResponse(response: ServerResponse, status: number, type: string): ServerResponse {
   const headers = { ...HEADERS, 'content-type': `${type}; charset=utf-8` };
   return response.writeHead(status, headers);
 }

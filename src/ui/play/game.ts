@@ -8,7 +8,7 @@ import { type Clip, clipsOf, type Story } from './stories/story.ts';
 const READABLE_MS = 1100;
 const MIN_SPEED = 0.01;
 const QUIET_SPEED = 0.14;
-/** The most events in one frame, so that the page answers while it plays or seeks. */
+/** The most events in one frame, so that the page stays responsive while it plays or seeks. */
 const EVENTS_PER_FRAME = 1500;
 /** The events that are simulated ahead in one frame while the run plays. More would make it stutter. */
 const EVENTS_AHEAD = 150;

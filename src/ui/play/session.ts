@@ -129,7 +129,7 @@ export class Session {
     return this;
   }
 
-  /** The answers to new entries and to heartbeats are the same message. Only its index shows the difference. */
+  /** The responses to new entries and to heartbeats are the same message. Only its index shows the difference. */
   #textOf({ src, body }: Transit): string {
     if (body.type !== 'append.response' || body.success !== true) return messageText(body);
     const isNew = this.#acknowledged.get(src) !== body.index;

@@ -1,7 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ClientOperation, IdempotencyKey } from '../../../machines/operations.ts';
 import type { RaftSettings } from '../../../machines/raft/settings.ts';
-import type { Answer } from '../../../src/actors/actor-service.ts';
+import type { StoreResponse } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import type { ReplicaOptions } from '../../../src/replica/replica.ts';
 import { ClusterNode } from '../../../src/stores/raft/node.ts';
@@ -75,8 +75,8 @@ export class RaftCluster {
   }
 
   /** Begins a request. The list gets its answer. */
-  begin(op: ClientOperation, { node }: SimulatedHost = this.leader): Answer[] {
-    const answers: Answer[] = [];
+  begin(op: ClientOperation, { node }: SimulatedHost = this.leader): StoreResponse[] {
+    const answers: StoreResponse[] = [];
     if (node?.core instanceof ClusterNode) node.core.ask(op, 100, (answer) => answers.push(answer));
     return answers;
   }
@@ -86,7 +86,7 @@ export class RaftCluster {
     type: string,
     key?: IdempotencyKey,
     via?: SimulatedHost,
-  ): Promise<Answer | undefined> {
+  ): Promise<StoreResponse | undefined> {
     const answers = this.begin(
       {
         type: 'send',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { awaitAnswers } from '../../../src/testing/processes/recovery.ts';
+import { awaitReplies } from '../../../src/testing/processes/recovery.ts';
 import type { Call, Clients } from '../../../src/testing/workloads/workload.ts';
 
 test.each([
@@ -17,5 +17,5 @@ test.each([
     onLate: () => {},
     onUnsupported: () => {},
   };
-  expect(await awaitAnswers(options, 'n1', async () => ({ type: types[calls++] ?? 'fail' }))).toBe(recovers);
+  expect(await awaitReplies(options, 'n1', async () => ({ type: types[calls++] ?? 'fail' }))).toBe(recovers);
 });

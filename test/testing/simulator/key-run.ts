@@ -8,7 +8,7 @@ import {
 } from '../../../machines/keys/transactions.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
 import { type ClientOperation, isDefinite } from '../../../machines/operations.ts';
-import type { Answer } from '../../../src/actors/actor-service.ts';
+import type { StoreResponse } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { awaitTurn } from '../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
@@ -367,7 +367,7 @@ export class KeyRun extends LogRun {
   }
 
   /** Returns undefined without an answer. A paused node handles the request when it resumes. */
-  #ask(op: ClientOperation, node = nodeOf(this.#pickHost())): Promise<Answer | undefined> {
+  #ask(op: ClientOperation, node = nodeOf(this.#pickHost())): Promise<StoreResponse | undefined> {
     return new Promise((resolve) => {
       this.#resumeAfter(node === null ? 1 : TIMEOUT_MS, () => resolve(undefined));
       node?.ask(op, 300, (answer) => this.#resumeAfter(1, () => resolve(answer)));

@@ -9,7 +9,7 @@ import { type Step, transactionOf } from '../../../machines/keys/transactions.ts
 import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { bytesOf, isEvicted } from '../../../machines/raft/log.ts';
-import type { Answer } from '../../../src/actors/actor-service.ts';
+import type { StoreResponse } from '../../../src/actors/actor-service.ts';
 import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../src/host/clock.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
@@ -116,11 +116,11 @@ async function until(goal: string, isReached: () => boolean | Promise<boolean>):
     if (monotonicMs() > endMs) throw new Error(`timed out before ${goal}`);
 }
 
-async function ask(node: NetworkNode, op: ClientOperation): Promise<Answer['outcome']> {
-  const answers: Answer[] = [];
+async function ask(node: NetworkNode, op: ClientOperation): Promise<StoreResponse['outcome']> {
+  const answers: StoreResponse[] = [];
   void node.request(op, REQUEST_BYTES).then((answer) => answers.push(answer));
   await until('a response arrives', () => answers.length > 0);
-  return (answers[0] as Answer).outcome;
+  return (answers[0] as StoreResponse).outcome;
 }
 
 async function performEveryOperation(node: NetworkNode, id: string): Promise<void> {

@@ -11,7 +11,7 @@ export const PLANTED = [
     link: 'seed=110&workload=lin-kv&time-limit=1.5&key-count=1&concurrency=10&nemesis=partition:leader@1,pause@1',
     property: 'NOT LINEARIZABLE',
     // n3 is cut off, and n1 has committed later writes.
-    step: /^1360 n3 answers a read/,
+    step: /^1360 n3 serves a read/,
   },
   {
     bug: 'forgotten-vote',

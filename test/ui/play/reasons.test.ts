@@ -59,7 +59,7 @@ it('describes the transitions of a leader, including eventless ones', () => {
     'n1 accepts a client request',
     'n1 commits “write 1”',
     'n1 accepts a client request',
-    'n1 answers a read',
+    'n1 serves a read',
     'n1 steps down',
   ]);
 });

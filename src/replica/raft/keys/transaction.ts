@@ -78,7 +78,7 @@ export type Setting = {
   readonly fitsDeletion?: (key: Bytes) => boolean;
 };
 
-/** What a transaction answers, and what it writes, in order. */
+/** What a transaction returns, and what it writes, in order. */
 export type Plan = {
   readonly type: 'plan';
   readonly result: TransactionResult;

@@ -23,17 +23,17 @@ export function httpTransport({ url, ...access }: HttpAddress): Transport {
       const isRead = type === 'members';
       const path = `${url}${PATHS[type]}${isRead && fields.local === true ? '&local=true' : ''}`;
       const options = isRead ? access : { ...access, method: 'POST', body: fields };
-      const answer = await requestJson(path, options).catch(() => null);
-      if (answer === null || !isFields(answer.body)) return null;
-      return { outgoing: [], ...answer.body, type: answer.status === 200 ? `${type}_ok` : 'error' };
+      const response = await requestJson(path, options).catch(() => null);
+      if (response === null || !isFields(response.body)) return null;
+      return { outgoing: [], ...response.body, type: response.status === 200 ? `${type}_ok` : 'error' };
     },
   };
 }
 
 /**
- * Checks that a node answers at this address, and returns its store.
+ * Checks that a node responds at this address, and returns its store.
  * @throws UsageError if it is a worker on PostgreSQL
- * @throws Error if no node answers
+ * @throws Error if no node responds
  */
 export async function identifyStore(address: HttpAddress): Promise<'raft' | 'conflict'> {
   const { status, body } = await requestJson(`${address.url}/health`, address);

@@ -109,7 +109,7 @@ function orderRegister(key: Key, report: Report): void {
     const expected = written > (previous?.written ?? 0) ? writes[written - 1] : previous;
     if (expected !== undefined && !isSame(expected.value, value))
       reportInternal(key, read, show(expected.value), report);
-    // Many nodes answer 0 for a key without a value, and Maelstrom accepts that.
+    // Many nodes return 0 for a key without a value, and Maelstrom accepts that.
     const version = versions.get(identity(value)) ?? (value === null || value === 0 ? initial : undefined);
     if (version === undefined) {
       report('garbage-read', `A transaction read ${show(value)} from ${name}, which none wrote`, [], reader);

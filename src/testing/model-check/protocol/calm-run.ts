@@ -27,7 +27,7 @@ export type Miss = {
 const MIN_STEPS_PER_PROCESS = 500;
 /** Delays that double would postpone the deadline for ever. */
 const MAX_ELAPSED_MS = 365 * 86_400_000;
-/** Time passes after so many deliveries, even if the nodes keep answering each other. */
+/** Time passes after so many deliveries, even if the nodes keep replying to each other. */
 const MAX_DELIVERIES = 200;
 const BUSY_ROUND_MS = 200;
 const MAX_IN_FLIGHT = 10_000;

@@ -23,7 +23,7 @@ export function hasRegisters({ workload }: ProtocolDefinition): boolean {
   return workload === 'lin-kv' || workload === 'ryw-kv';
 }
 
-/** The index of the request that a message answers; -1 if no client accepts it. */
+/** The index of the request to which a message replies; -1 if no client accepts it. */
 export function requestIndexOf({ dest, body }: Message): number {
   return isClient(dest) && body.in_reply_to === 1 ? Number(dest.slice(1)) - 1 : -1;
 }

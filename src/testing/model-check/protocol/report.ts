@@ -125,13 +125,13 @@ function findVacuous({ reactions, histories, exercised }: ProtocolCheck): Map<st
 
 function listGaps({ options, reactions: { cluster, messages } }: ProtocolCheck): string[] {
   const { node, workload, requests } = cluster.protocol;
-  const unanswered = new Set(requests.map(([, { type }]) => type));
+  const unserved = new Set(requests.map(([, { type }]) => type));
   for (const message of messages.values())
-    if (message.body.type !== 'error') unanswered.delete(requests[requestIndexOf(message)]?.[1].type ?? '');
+    if (message.body.type !== 'error') unserved.delete(requests[requestIndexOf(message)]?.[1].type ?? '');
   return [
     ...(options.crashes ? [] : ['crashes (add --crashes 1)']),
     ...listUnreached(node, cluster.reached),
-    ...(workload === null ? [] : [...unanswered].map((type) => `a successful reply to "${type}"`)),
+    ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
     ...(workload === null || workload === 'lin-kv'
       ? []
       : [`the checker of ${workload} (sim and test run it)`]),

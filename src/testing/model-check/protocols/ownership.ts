@@ -86,8 +86,8 @@ type Statement = { readonly session: string; readonly isCopy?: true } & (
   | Extract<OwnershipEffect, { type: 'join' | 'renew' | 'acquire' | 'release' }>
   | { readonly type: 'commit'; readonly claim: Claim; readonly counter: number }
 );
-type Answer = {
-  readonly type: 'answer';
+type DatabaseResponse = {
+  readonly type: 'response';
   readonly session: string;
   /** Null confirms a commit. */
   readonly event: OwnershipEvent | null;
@@ -95,14 +95,14 @@ type Answer = {
 };
 type Event =
   | Statement
-  | Answer
+  | DatabaseResponse
   | Read
   | { readonly type: 'expire'; readonly worker: string }
   | { readonly type: 'lapsed'; readonly session: string }
   | { readonly type: 'write' | 'tick' | 'drained' | 'lost' | 'stop' | 'promote' };
 /** `least` is the highest total that any client had seen when the read began. */
 type Read = { readonly type: 'read'; readonly least: number; readonly session?: string | null };
-/** A client has seen this total, in the answer to a write or a read. */
+/** A client has seen this total, in the response to a write or a read. */
 type Note = { readonly total: number; readonly least: number };
 type Left = Pick<OwnershipLimits, 'writes' | 'reads' | 'timeouts' | 'stops'>;
 type Shared = Left & { readonly seen: number; readonly hasStaleRead: boolean };
@@ -255,7 +255,7 @@ function stepWorker(
     return [{ local: worker, sent: [{ to: DATABASE, event: { ...event, session: lease } }], note: null }];
   }
   if (event.type === 'lost' && !chart.matches('member')) return same;
-  if (event.type !== 'answer')
+  if (event.type !== 'response')
     return [carryOut(id, worker, rules.stepper.step(chart, event as OwnershipEvent))];
   if (event.session !== session || chart.matches('outside')) return same;
   if (event.event === null) return [quietly({ ...worker, isCommitting: false })];
@@ -320,16 +320,16 @@ function stepDatabase(database: Database, event: Event, rules: Rules): readonly 
   if (event.type === 'join' && rules.awaitsLeases && database.awaited.length > 0) return [];
   const statement = event as Statement;
   const { session, isCopy, type } = statement;
-  const [local, answer] = execute(database, statement, rules);
+  const [local, response] = execute(database, statement, rules);
   if (isCopy) return [quietly(local)];
-  const counters = answer?.type === 'acquired' ? local.partitions.map(({ counter }) => counter) : [];
+  const counters = response?.type === 'acquired' ? local.partitions.map(({ counter }) => counter) : [];
   const reply = (told: OwnershipEvent | null): Sent<Event>[] => [
-    { to: workerOf(session), event: { type: 'answer', session, event: told, counters } },
+    { to: workerOf(session), event: { type: 'response', session, event: told, counters } },
   ];
-  const note = answer === null ? ({ total: serverOf(local).total, least: 0 } satisfies Note) : null;
-  const once = { local, sent: reply(answer), note };
+  const note = response === null ? ({ total: serverOf(local).total, least: 0 } satisfies Note) : null;
+  const once = { local, sent: reply(response), note };
   // The standby has the commit, and is promoted before it confirms it. So the old server never shows it.
-  if (answer === null && database.promotions > 0)
+  if (response === null && database.promotions > 0)
     return [once, { local: promote(local, serverOf(database)), sent: reply({ type: 'lost' }), note: null }];
   if (database.duplicates === 0 || (type !== 'acquire' && type !== 'release')) return [once];
   const copy = { to: DATABASE, event: { ...statement, isCopy: true } as const };

@@ -45,8 +45,8 @@ type Outside =
   | { readonly type: 'transfer'; readonly to: string };
 
 export type NodeEvent = (RaftEvent | Outside) & {
-  /** The answers to this message are in flight already. */
-  readonly isAnswered?: true;
+  /** The responses to this message are in flight already. */
+  readonly hasResponses?: true;
   /** The content of a snapshot, which always fits into one chunk. */
   readonly state?: readonly Entry[];
 };

@@ -31,7 +31,7 @@ const ENDINGS = {
   'append.request': ' Its entries have not arrived.',
 } as const;
 
-/** The nodes of a faulty chart may never stop answering each other. */
+/** The nodes of a faulty chart may never stop responding to each other. */
 const MAX_DELIVERIES = 200;
 
 /**

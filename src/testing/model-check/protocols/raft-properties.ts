@@ -119,9 +119,9 @@ const SAFETY: readonly RaftProperty[] = [
   unbroken(LINEARIZABILITY, {
     name: 'a response to a read that began after a write had completed',
     holds: ({ shared: { operations } }) => {
-      const answered = operations.filter(({ until }) => until !== null);
-      const writes = answered.filter(({ kind }) => kind === 'write');
-      return answered.some(
+      const completed = operations.filter(({ until }) => until !== null);
+      const writes = completed.filter(({ kind }) => kind === 'write');
+      return completed.some(
         ({ kind, since }) => kind === 'read' && writes.some(({ until }) => (until as number) <= since),
       );
     },
@@ -217,7 +217,7 @@ const goal = (name: string, holds: RaftProperty['holds']): RaftProperty => ({
   holds,
 });
 
-const answerTo = (kind: 'write' | 'read') =>
+const responseTo = (kind: 'write' | 'read') =>
   goal(`a ${kind} gets a response`, ({ shared }) =>
     shared.operations.some((one) => one.kind === kind && one.until !== null),
   );
@@ -225,8 +225,8 @@ const answerTo = (kind: 'write' | 'read') =>
 /** Progress that a search can demand. A cluster that does nothing would satisfy every invariant. */
 export const GOALS = {
   leader: goal('a node leads', ({ shared }) => Object.keys(shared.leaders).length > 0),
-  write: answerTo('write'),
-  read: answerTo('read'),
+  write: responseTo('write'),
+  read: responseTo('read'),
   successor: goal('a second node leads', ({ shared }) => new Set(Object.values(shared.leaders)).size > 1),
   catchUp: goal(
     'every node catches up with the leader',

@@ -53,7 +53,7 @@ export type RaftWorld = {
   /** The committed log. An entry may be committed in a later term than its own. */
   readonly committed: readonly { readonly mark: Mark; readonly inTerm: number }[];
   readonly operations: Operations;
-  /** For each read in order, how many entries were committed when it began; 0 once it is answered. */
+  /** For each read in order, how many entries were committed when it began; 0 once it has completed. */
   readonly readIndexes: readonly number[];
   /** The property that was broken. */
   readonly broken: string | null;

@@ -111,7 +111,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
         return steppers.ties.flatMap((stepper) => tell(event, stepper));
       default: {
         const outcomes = tell(event);
-        const isQuiet = event.isAnswered === true && event.type === 'append.request' && event.term === term;
+        const isQuiet = event.hasResponses === true && event.type === 'append.request' && event.term === term;
         return isQuiet ? outcomes.map((outcome) => ({ ...outcome, sent: [] })) : outcomes;
       }
     }
@@ -217,8 +217,8 @@ function steppersOf(chart: Machine): Steppers {
 }
 
 /**
- * Whether the node will ignore the message for ever: it is an answer of an earlier term, or to a campaign of this term that is
- * over. Terms never decrease, unless the node loses its disk.
+ * Whether the node will ignore the message for ever: it is a response of an earlier term, or to a campaign of this term
+ * that is over. Terms never decrease, unless the node loses its disk.
  */
 function isDead({ snapshot, lossesLeft }: RaftNode, event: NodeEvent): boolean {
   if (lossesLeft > 0) return false;
@@ -236,9 +236,9 @@ function isDead({ snapshot, lossesLeft }: RaftNode, event: NodeEvent): boolean {
 }
 
 /**
- * What is left of an answered message. Of an earlier term, only its sender matters, which gets this node's term. An
- * `append.request` that brings nothing new still shows that the leader is alive, and after a crash what was committed. An
- * acknowledgement that the leader knows still shows that the follower is alive.
+ * What is left of a message after its response. Of an earlier term, only its sender matters, which gets this node's
+ * term. An `append.request` that brings nothing new still shows that the leader is alive, and after a crash what was
+ * committed. An acknowledgement that the leader knows still shows that the follower is alive.
  */
 function remainder(context: RaftContext, event: NodeEvent, mayCrash: boolean): NodeEvent {
   const { term, log, commitIndex, progress } = context;
@@ -252,7 +252,7 @@ function remainder(context: RaftContext, event: NodeEvent, mayCrash: boolean): N
     const index = mayCrash ? Math.min(event.commitIndex, through) : 0;
     if (index > 0 && index < log.base.index) return event;
     const shown = { prevIndex: index, prevTerm: termAt(log, index), commitIndex: index };
-    return { type, from, term, ...shown, entries: [], round: 0, isAnswered: true } as NodeEvent;
+    return { type, from, term, ...shown, entries: [], round: 0, hasResponses: true } as NodeEvent;
   }
   if (event.type === 'append.response' && event.success && Object.hasOwn(progress, from)) {
     const { match, ackedRound } = progress[from] as Progress;

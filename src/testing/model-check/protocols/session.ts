@@ -40,7 +40,7 @@ type Event =
   | { readonly type: 'read'; readonly number: number; readonly token: number | null };
 
 export type SessionWorld = Omit<SessionLimits, 'nodes'> & {
-  /** The operation that the client waits for, and the least index that its answer may have; null for none. */
+  /** The operation that the client waits for, and the least index that its response may have; null for none. */
   readonly open: { readonly number: number; readonly at: string; readonly least: number } | null;
   /** How many operations the client has begun. */
   readonly begun: number;
@@ -61,7 +61,7 @@ export function sessionModel(
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
   const [reads, sessions] = [createStepper(machine), createStepper(sessionMachine)];
 
-  /** The answer to the client, which the node remembers. */
+  /** The response to the client, which the node remembers. */
   const show = (node: Node, number: number, index: number, isRead: boolean): Outcome<Node, Event> => {
     const session = sessions.step(node.session ?? sessions.start(undefined).snapshot, {
       type: 'index.shown',
@@ -78,12 +78,12 @@ export function sessionModel(
   ): Outcome<Node, Event> => {
     const { snapshot, effects } = reads.step(before, event);
     const read = snapshot.status === 'active' ? snapshot : null;
-    const answered = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');
+    const final = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');
     const sent: Sent<Event>[] = effects.some(({ type }) => type === 'redirect')
       ? [{ to: LEADER, event: { type: 'forward.read', number: node.reading, by: id } }]
       : [];
-    if (answered === undefined) return { local: { ...node, read }, sent, note: null };
-    const outcome = answered.type === 'respond' ? answered.outcome : null;
+    if (final === undefined) return { local: { ...node, read }, sent, note: null };
+    const outcome = final.type === 'respond' ? final.outcome : null;
     const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
     return show({ ...node, read }, node.reading, index, true);
   };
@@ -207,7 +207,7 @@ export function sessionModel(
     ],
     show: ({ applied, read }) =>
       `applied ${applied}${read === null ? '' : `, read ${stateText(read.value)}`}`,
-    // A client's operation and its answer arrive once; entries of the log may be repeated.
+    // A client's operation and its response arrive once; entries of the log may be repeated.
     isRepeatable: ({ type }) => type === 'entry',
     properties: [
       {
@@ -225,7 +225,7 @@ export function sessionModel(
   };
 }
 
-/** The client begins its next operation when it has the answer to the last one, or when the node that it asked has crashed. */
+/** The client begins its next operation when it has the response to the last one, or when the node that it asked has crashed. */
 function externalEventsOf(
   nodes: readonly string[],
   world: SessionWorld,

@@ -54,10 +54,10 @@ export const drawTimeline: Draw = (run, view) => {
       latest.set(`${outcome} ${lane}`, stroke);
       strokes[outcome].push(stroke);
     }
-    const room = end - Math.max(0, from) - 8;
-    if (each < 12 || room < 3 * LETTER || labels.length >= MAX_LABELS) continue;
+    const maxWidth = end - Math.max(0, from) - 8;
+    if (each < 12 || maxWidth < 3 * LETTER || labels.length >= MAX_LABELS) continue;
     const label = [key === '' ? action : `${action} @ ${key}`, action, action.split(' ')[0] ?? ''].find(
-      (words) => words.length * LETTER <= room,
+      (words) => words.length * LETTER <= maxWidth,
     );
     labels.push(
       text(Math.max(0, from) + 4, y + 4, label ?? '', outcome === 'ok' ? 'in-bar on-dark' : 'in-bar'),

@@ -206,13 +206,13 @@ export class RunView {
     for (const row of this.#root.querySelectorAll<HTMLElement>('tr[data-from]')) {
       const cell = row.querySelector('th');
       const [fromMs, toMs] = [Number(row.dataset.from), Number(row.dataset.to)];
-      const room = Math.max(toMs - fromMs, this.#run.endMs / 200) / 2;
+      const marginMs = Math.max(toMs - fromMs, this.#run.endMs / 200) / 2;
       const button = document.createElement('button');
       button.type = 'button';
       button.textContent = cell?.textContent ?? '';
       button.setAttribute('aria-label', `show the fault at ${button.textContent}`);
       button.addEventListener('click', () => {
-        this.#show({ fromMs: fromMs - room, toMs: toMs + room });
+        this.#show({ fromMs: fromMs - marginMs, toMs: toMs + marginMs });
         this.#root.querySelector('.over-time')?.scrollIntoView();
       });
       cell?.replaceChildren(button);

@@ -77,19 +77,19 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   /** The label of an arrow, with a row for each of its transitions. */
-  function label(transitions: readonly TransitionModel[], room: number): Content {
+  function label(transitions: readonly TransitionModel[], maxWidth: number): Content {
     const rows = transitions.map((transition) => ({
-      block: flow(transitionWords(eventWords(transition), transition), room, INDENT),
+      block: flow(transitionWords(eventWords(transition), transition), maxWidth, INDENT),
       transitions: [transition],
     }));
     return columns(rows, 2, 0, 1, { padding: 6 });
   }
 
   /** The rows for everything that happens without leaving the state: entry and exit actions, and event handlers. */
-  function rowsOf(state: StateModel, room: number): Row[] {
+  function rowsOf(state: StateModel, maxWidth: number): Row[] {
     const { entry, exit, transitions, invoked, tags } = state;
     const row = (parts: readonly (readonly Span[])[], about: readonly TransitionModel[]): Row => ({
-      block: flow(parts, room, INDENT),
+      block: flow(parts, maxWidth, INDENT),
       transitions: about,
     });
     const keyword = (text: string): Span[] => [{ role: 'mark', text }];
@@ -115,20 +115,20 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   /** The box of a state, with its name, its description and its rows. A box that would be too tall is made wider. */
-  function box(state: StateModel, room: number): Content {
+  function box(state: StateModel, maxWidth: number): Content {
     if (state.type === 'history') {
-      const block = flow(words('name', state.isDeep ? 'H*' : 'H'), room);
+      const block = flow(words('name', state.isDeep ? 'H*' : 'H'), maxWidth);
       const placed = [{ x: (HISTORY_SIZE - block.width) / 2, y: 6, block, transitions: [] }];
       return { width: HISTORY_SIZE, height: HISTORY_SIZE, placed, rules: [] };
     }
-    const content = boxWithin(state, room);
+    const content = boxWithin(state, maxWidth);
     const isTall = state.children.length === 0 && content.height > TALL;
     return isTall ? boxWithin(state, 2 * COLUMN_WIDTH + COLUMN_GAP + 2 * PADDING) : content;
   }
 
   /** Arranges the rows in as many columns as fit. */
-  function boxWithin(state: StateModel, room: number): Content {
-    const inner = room - 2 * PADDING;
+  function boxWithin(state: StateModel, maxWidth: number): Content {
+    const inner = maxWidth - 2 * PADDING;
     const name = words('name', state.key);
     const note = words('note', state.description);
     const title =
@@ -136,14 +136,14 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
         ? flow([...name, ...note], inner)
         : stack([flow(name, inner), balanced(note, Math.min(inner, NOTE_WIDTH))]);
     const count = Math.max(1, Math.floor((inner + COLUMN_GAP) / (COLUMN_WIDTH + COLUMN_GAP)));
-    const columnRoom = (inner - (count - 1) * COLUMN_GAP) / count;
-    const rows = rowsOf(state, columnRoom);
+    const columnWidth = (inner - (count - 1) * COLUMN_GAP) / count;
+    const rows = rowsOf(state, columnWidth);
     const head: Placed = { x: PADDING, y: PADDING - 2, block: title, transitions: [] };
     const top = title.height === 0 ? 0 : head.y + title.height + 8;
     if (rows.length === 0) {
       return { width: title.width + 2 * PADDING, height: top + 2, placed: [head], rules: [] };
     }
-    const body = columns(rows, top + 6, columnRoom, count, { padding: PADDING });
+    const body = columns(rows, top + 6, columnWidth, count, { padding: PADDING });
     return {
       width: Math.max(title.width + 2 * PADDING, body.width),
       height: body.height,
@@ -192,7 +192,7 @@ function alike(transitions: readonly TransitionModel[]): TransitionModel[][] {
 function columns(
   rows: readonly Row[],
   top: number,
-  columnRoom: number,
+  columnWidth: number,
   count: number,
   { padding }: { readonly padding: number },
 ): Content {
@@ -207,7 +207,7 @@ function columns(
       column += 1;
       y = 0;
     }
-    const x = padding + column * (columnRoom + COLUMN_GAP);
+    const x = padding + column * (columnWidth + COLUMN_GAP);
     placed.push({ x, y: top + y, block, transitions });
     y += block.height + ROW_GAP;
     width = Math.max(width, x + block.width + padding);

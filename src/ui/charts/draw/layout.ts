@@ -21,14 +21,14 @@ export type Scene = Size & {
 };
 
 /** The widths of texts in pixels: in a box without inner states, in one with inner states, and on an arrow. */
-type Room = { readonly box: number; readonly frame: number; readonly label: number };
+type WidthLimits = { readonly box: number; readonly frame: number; readonly label: number };
 
 type Plan = {
   /** The greatest widths in pixels: of the whole drawing, and of a part that may have arrows beside it. */
   readonly pageWidth: number;
   readonly partWidth: number;
   /** The alternatives that are tried for every part of a chart. */
-  readonly ways: readonly (readonly [Direction, Room])[];
+  readonly ways: readonly (readonly [Direction, WidthLimits])[];
 };
 
 const WHOLE_CHART: Plan = {
@@ -70,7 +70,7 @@ export async function layout(chart: ChartModel): Promise<Scene> {
 
 type LayOut = (graph: ElkNode) => Promise<ElkNode>;
 
-/** Lays out each graph once. Alternatives that differ only in their room for text give the same graph if all texts are short. */
+/** Lays out each graph once. Alternatives that differ only in their width limits give the same graph if all texts are short. */
 function cacheLayouts(elk: ELK): LayOut {
   const layouts = new Map<string, Promise<ElkNode>>();
   return (graph) => {
@@ -135,9 +135,9 @@ async function layoutInOneWay(
   done: ReadonlyMap<string, Scene>,
   way: number,
 ): Promise<Scene> {
-  const [direction, room] = planOf(chart).ways[way] as Plan['ways'][number];
+  const [direction, limits] = planOf(chart).ways[way] as Plan['ways'][number];
   const write = writer(chart);
-  const all = arrowsOf(chart, (transitions) => write.label(transitions, room.label));
+  const all = arrowsOf(chart, (transitions) => write.label(transitions, limits.label));
   const arrows = all.filter((arrow) => belongs(arrow, top, done));
   const area = [...done.values()].reduce((sum, { width, height }) => sum + width * height, 0);
   const rowWidth = Math.max(
@@ -150,7 +150,7 @@ async function layoutInOneWay(
     new Map(
       withInner(top).map((state) => {
         const isFrame = state.children.length > 0;
-        return [state.id, write.box(state, isFrame ? (widths.get(state.id) ?? room.frame) : room.box)];
+        return [state.id, write.box(state, isFrame ? (widths.get(state.id) ?? limits.frame) : limits.box)];
       }),
     );
   const run = async (contents: ReadonlyMap<string, Content>, widths: ReadonlyMap<string, number>) => {

@@ -46,26 +46,26 @@ export function measure(spans: readonly Span[]): number {
 }
 
 /**
- * Breaks words into lines of at most `room` pixels. A longer word gets its own line. All lines except the first are
+ * Breaks words into lines of at most `maxWidth` pixels. A longer word gets its own line. All lines except the first are
  * indented.
  * @param words each a list of spans that stay together. A space is added between two words
  */
-export function flow(words: readonly (readonly Span[])[], room: number, indent = 0): Block {
+export function flow(words: readonly (readonly Span[])[], maxWidth: number, indent = 0): Block {
   const lines: { spans: Span[]; indent: number }[] = [];
   for (const word of words) {
     const last = lines.at(-1);
     const longer = last === undefined ? [] : joined([...last.spans, ...spaced(word)]);
-    if (last !== undefined && last.indent + measure(longer) <= room) last.spans = longer;
+    if (last !== undefined && last.indent + measure(longer) <= maxWidth) last.spans = longer;
     else lines.push({ spans: joined(word), indent: lines.length === 0 ? 0 : indent });
   }
   return stack(lines.map((line) => block([{ ...line, width: measure(line.spans) }])));
 }
 
 /** Like `flow`, but with lines of similar length. */
-export function balanced(words: readonly (readonly Span[])[], room: number): Block {
-  const widest = flow(words, room);
+export function balanced(words: readonly (readonly Span[])[], maxWidth: number): Block {
+  const widest = flow(words, maxWidth);
   let best = widest;
-  for (let narrower = room; narrower > room / 2; narrower -= 4) {
+  for (let narrower = maxWidth; narrower > maxWidth / 2; narrower -= 4) {
     const next = flow(words, narrower);
     if (next.lines.length > widest.lines.length) break;
     best = next;

@@ -52,7 +52,7 @@ export class Picture {
   firstUserChartMs: number | null = null;
   runsUserProtocol = false;
   /** The links on which entries wait for their response, as `follower leader`. */
-  readonly #unanswered = new Set<string>();
+  readonly #unacknowledged = new Set<string>();
   readonly #byId = new Map<number, Arrow>();
 
   constructor(nodes: readonly string[]) {
@@ -165,7 +165,7 @@ export class Picture {
     times: Pick<Arrow, 'sentMs' | 'receivedMs'>,
   ): void {
     const type = body?.type ?? '';
-    if (type === 'append.request' && !isHeartbeat(body)) this.#unanswered.add(`${to} ${from}`);
+    if (type === 'append.request' && !isHeartbeat(body)) this.#unacknowledged.add(`${to} ${from}`);
     // A user's nodes may give their messages any type, including those of ours.
     const isUsers = this.runsUserProtocol && this.nodes.includes(from) && this.nodes.includes(to);
     const family = isUsers ? 'peer' : familyOf(type);
@@ -178,7 +178,7 @@ export class Picture {
       family,
       text: isUsers ? type : messageText(body ?? { type }),
       isHeartbeat: !isUsers && isHeartbeat(body),
-      isAck: type === 'append.response' && this.#unanswered.delete(`${from} ${to}`),
+      isAck: type === 'append.response' && this.#unacknowledged.delete(`${from} ${to}`),
       ...times,
       lost: null,
     });

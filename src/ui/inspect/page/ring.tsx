@@ -12,7 +12,7 @@ export type Place = { readonly x: number; readonly y: number };
 export type Ring = {
   readonly radius: number;
   readonly centre: Place;
-  /** There is no room for working links, roles and logs. */
+  /** There is no space for working links, roles and logs. */
   readonly isCrowded: boolean;
   /** Each pair of nodes, once. */
   readonly pairs: readonly (readonly [string, string])[];

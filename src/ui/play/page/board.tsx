@@ -133,7 +133,7 @@ function Remarks({ host, ring, isFirst }: RemarksProps) {
     ...(isDiskSound ? [] : [slowMs[1] > 0 ? 'slow disk' : 'bad disk']),
     ...(seconds === 0 ? [] : [`clock ${seconds > 0 ? '+' : ''}${seconds} s`]),
   ];
-  // There is no room above the first node.
+  // There is no space above the first node.
   const y = isFirst ? 4 : -ring.radius - (host.leads ? 34 : 14);
   return remarks.map((text, line) => (
     <text

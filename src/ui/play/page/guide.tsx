@@ -45,7 +45,7 @@ export function Guide(props: Props) {
         <p class="quiet key">
           Small dots are heartbeats. The ring of a node is its timer: when it runs out, the node asks for
           votes. Each election begins a new <b>term</b>. Red bars on the timeline are faults. The cluster is
-          broken if a client gets a wrong answer, or if it does not recover after repairs.
+          broken if a client gets a wrong response, or if it does not recover after repairs.
         </p>
       ) : null}
       {isPlayground ? (

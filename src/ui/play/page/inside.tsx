@@ -51,7 +51,7 @@ function votesOf({ name, raft, diskChecker, isRunning }: SimulatedHost): string[
   const { durable } = diskChecker;
   if (raft === null) {
     if (isRunning)
-      return ['It needs no leader: it answers its clients by itself, and tells the others later.'];
+      return ['It needs no leader: it responds to its clients by itself, and tells the others later.'];
     const vote = durable.votedFor === null ? 'no vote' : `a vote for ${nameOf(durable.votedFor)}`;
     return [
       'It is not running.',

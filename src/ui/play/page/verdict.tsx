@@ -27,7 +27,9 @@ export function Verdict(props: Props) {
       <h2 class={appearance}>{title}</h2>
       <p>{failure === null ? headlines.join(' ') : `${propertyOf(failure)}.`}</p>
       {appearance === 'good' && result.options.workload === 'lin-kv' ? (
-        <p class="quiet">This means that clients got only answers that a single computer could have given.</p>
+        <p class="quiet">
+          This means that clients got only responses that a single computer could have given.
+        </p>
       ) : null}
       <details class="quiet">
         <summary>Evidence</summary>

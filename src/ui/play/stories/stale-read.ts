@@ -22,7 +22,7 @@ export const staleRead: Story = {
       until: hasCommitted(FIVE, '1'),
     },
     {
-      text: 'The client reads. n1 knows the value, but first it asks: “do I lead?” It answers when a majority agrees. This check is called ReadIndex.',
+      text: 'The client reads. n1 knows the value, but first it asks: “do I lead?” It responds when a majority agrees. This check is called ReadIndex.',
       moves: ['read:n1'],
       until: all(noted('read: 1'), hasJustCheckedQuorum),
     },
@@ -42,12 +42,12 @@ export const staleRead: Story = {
       until: each('n1', ({ raft }) => raft?.context.reads.pending.length === 1),
     },
     {
-      text: 'No node answers, and n1 steps down. The read fails, and the client can try another node. It never sees the old value.',
+      text: 'No node responds, and n1 steps down. The read fails, and the client can try another node. It never sees the old value.',
       until: noted('read: failed'),
     },
   ],
   question: {
-    text: 'We go back in time, and remove the check from the code. The value is 2. Can you make the cluster give a wrong answer?',
+    text: 'We go back in time, and remove the check from the code. The value is 2. Can you make the cluster give a wrong response?',
     hint: 'Select the node that only believes that it leads, and read.',
     back: 3,
     options: 'bug=stale-read',

@@ -1,23 +1,27 @@
 import { UsageError } from '../../util/usage.ts';
-import { ANSWERED, DEAD, type Effects, isSettled, NOTHING_LEFT } from './effects.ts';
+import { DEAD, type Effects, isSettled, NOTHING_LEFT, RESPONDS } from './effects.ts';
 import type { Fingerprint } from './fingerprint.ts';
 
 /** The words of a record before the ids of the actors' states: see `search.ts`. */
 export const HEADER = 1;
 /** The bits of the first word of a record that count its messages. */
 export const MAX_MESSAGES = 0xfff;
-/** Room in a record for the answers that follow from one step. */
+/** The capacity of a record for the responses that follow from one step. */
 export const GROWTH = 1024;
 
-/** A message whose receiver answered without changing, and the event that replaces it: see `Model.remainder`. */
-export type Answer = { readonly event: number; readonly sent: readonly number[]; readonly rest: number };
+/** A message whose receiver responded without changing, and the event that replaces it: see `Model.remainder`. */
+export type ImmediateResponse = {
+  readonly event: number;
+  readonly sent: readonly number[];
+  readonly rest: number;
+};
 
-/** Adds messages to the records of a search, and gives the answers that change nothing else. */
-export class Answers {
+/** Adds messages to the records of a search, with the responses that change nothing else. */
+export class Responder {
   /** The place in the record where the new messages begin. */
   old = 0;
-  /** The answers of the latest step, for a trace; null during the search. */
-  log: Answer[] | null = null;
+  /** The responses of the latest step, for a trace; null during the search. */
+  log: ImmediateResponse[] | null = null;
   readonly #effects: Effects<never, never, never>;
   /** The place of the messages in a record. */
   readonly #messages: number;
@@ -41,9 +45,10 @@ export class Answers {
   }
 
   /**
-   * Delivers the messages that do not change their receiver, such as a request that it refuses. Only answers follow from that. The
-   * messages stay in flight, so the state with the answers can do all that the state without them can, and the search needs only
-   * the former. What is left of an answered message may be simpler: see `Model.remainder`.
+   * Delivers the messages that do not change their receiver, such as a request that it refuses. Only responses follow
+   * from that. The messages stay in flight, so the state with the responses can do all that the state without them can,
+   * and the search needs only the former. What is left of a message after its response may be simpler: see
+   * `Model.remainder`.
    *
    * The messages from `old` on are new. Earlier ones are already part of the fingerprints, and are looked at again only if they
    * are for `actor`, which has changed; -1 for none.
@@ -59,7 +64,7 @@ export class Answers {
       const receiver = this.#effects.receivers[message] as number;
       if ((k < this.old && receiver !== actor) || !this.#effects.kept[message]) continue;
       const local = to[start + HEADER + receiver] as number;
-      if (this.#effects.outcomeOf(local, message) !== ANSWERED) continue;
+      if (this.#effects.outcomeOf(local, message) !== RESPONDS) continue;
       const effects = this.#effects.of(receiver, local, message);
       const before = end;
       let hasEnded = true;

@@ -3,7 +3,7 @@ import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snap
 import type { StateValue } from '../../trace/format.ts';
 import type { CountGroup } from '../../wire/actor-lists.ts';
 
-/** The answers of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
+/** The responses of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
 
 export type Chart = {
   readonly type: string;
