@@ -24,10 +24,6 @@ class Outbox {
   #batch: readonly Statement[] = [];
   #number = 0;
 
-  get size(): number {
-    return this.#waiting.size;
-  }
-
   put(id: string, hash: string, stage: Stage): void {
     // Move the entry to the end of the queue, so that an entry the peer keeps rejecting cannot block the others.
     this.#waiting.delete(id);

@@ -1,4 +1,5 @@
 const FULL = 0.72;
+const INITIAL_CAPACITY = 1024;
 
 /** Spreads two words over the slots of a table. */
 export function slotOf(a: number, b: number, mask: number): number {
@@ -12,14 +13,9 @@ export function slotOf(a: number, b: number, mask: number): number {
  * collection.
  */
 export class PairMap {
-  #slots: Int32Array;
-  #mask: number;
+  #slots = new Int32Array(INITIAL_CAPACITY * 3);
+  #mask = INITIAL_CAPACITY - 1;
   #size = 0;
-
-  constructor(capacity = 1024) {
-    this.#mask = capacity - 1;
-    this.#slots = new Int32Array(capacity * 3);
-  }
 
   /** @returns the value; -1 if there is none */
   get(a: number, b: number): number {

@@ -11,14 +11,6 @@ export class Digest {
   #a = 0x1eaf;
   #b = 0x5eed;
 
-  /** @param words the state of an earlier digest, to continue from there */
-  constructor(words?: Words) {
-    if (words !== undefined) {
-      this.#a = words.a;
-      this.#b = words.b;
-    }
-  }
-
   get words(): Words {
     return { a: this.#a, b: this.#b };
   }

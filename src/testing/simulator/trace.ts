@@ -3,6 +3,8 @@ import { messageOf } from '../../util/format.ts';
 import { encode } from '../../wire/codec.ts';
 import { Digest, type Words } from './digest.ts';
 
+const KEPT_LINES = 400;
+
 export type Body = { readonly [name: string]: Json };
 
 /** The fields of a message in flight that the trace records. */
@@ -80,14 +82,9 @@ type Kept =
  * kept for `--tail`.
  */
 export class Trace {
-  readonly #keep: number;
   readonly #kept: Kept[] = [];
   #count = 0;
   readonly #digest = new Digest();
-
-  constructor(keep = 400) {
-    this.#keep = keep;
-  }
 
   add(line: string): void {
     this.#digest.text(line);
@@ -115,15 +112,15 @@ export class Trace {
   }
 
   #put(kept: Kept): void {
-    this.#kept[this.#count % this.#keep] = kept;
+    this.#kept[this.#count % KEPT_LINES] = kept;
     this.#count += 1;
   }
 
   /** The latest lines, oldest first. */
   get tail(): readonly string[] {
-    const first = Math.max(0, this.#count - this.#keep);
+    const first = Math.max(0, this.#count - KEPT_LINES);
     return Array.from({ length: this.#count - first }, (_, i) =>
-      written(this.#kept[(first + i) % this.#keep] as Kept),
+      written(this.#kept[(first + i) % KEPT_LINES] as Kept),
     );
   }
 

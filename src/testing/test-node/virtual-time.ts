@@ -53,9 +53,9 @@ export class VirtualTime {
     };
   }
 
-  /** Lets the housekeeping run for at least this long before the node counts as idle. */
-  stayBusy(ms = IDLE_MS): void {
-    this.#idleAtMs = Math.max(this.#idleAtMs, this.#housekeeping.nowMs + ms);
+  /** Lets the housekeeping run for at least `IDLE_MS` before the node counts as idle. */
+  stayBusy(): void {
+    this.#idleAtMs = Math.max(this.#idleAtMs, this.#housekeeping.nowMs + IDLE_MS);
   }
 
   /**
